@@ -28,6 +28,9 @@ func AfterCopiesGate(
 		return next(op)
 	}
 	op.SetWaits("")
+	if !Begun(op) {
+		op.Since = state.Now // its time in the queue begins again
+	}
 	s, _ := next(op)
 	if len(s.Requests) == 0 {
 		s.Requests = []fleet.Operation{op}

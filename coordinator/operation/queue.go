@@ -47,7 +47,7 @@ func (k Kinds) next(state fleet.State, op fleet.Operation, open []fleet.Operatio
 		return Step{}, false
 	case op.Paused != "":
 		return Wait(op, "paused by "+op.Paused)
-	case kind.Patience > 0 && !Begun(op) && !op.Comparing() && o.Known != nil && o.Known(op.ID) > kind.Patience:
+	case kind.queuedTooLong(state, op, o):
 		return Finish(state, op, true, fmt.Sprintf("timed out after %s in the queue; nothing was changed", kind.Patience))
 	}
 	if why := state.NeedsMaster(op); why != "" && !Begun(op) {
@@ -67,6 +67,15 @@ func (k Kinds) next(state fleet.State, op fleet.Operation, open []fleet.Operatio
 	}
 	o.Late = kind.Limit > 0 && Begun(op) && state.Now.Sub(op.Since) >= kind.Limit+op.Within.Std()
 	return kind.Next(state, op, o)
+}
+
+// queuedTooLong reports whether op has exhausted the kind's Patience. The time at the copies gate does not count.
+func (k Kind) queuedTooLong(state fleet.State, op fleet.Operation, o Options) bool {
+	if k.Patience == 0 || Begun(op) || op.Comparing() || o.Known == nil {
+		return false
+	}
+	justPassedGate := op.Since.After(op.At) && state.Now.Sub(op.Since) <= k.Patience
+	return o.Known(op.ID) > k.Patience && !justPassedGate
 }
 
 // Open returns the unfinished operations, oldest first.

@@ -3,6 +3,7 @@ package drain_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/coordinator/internal/copies"
@@ -17,6 +18,8 @@ type affected struct {
 	*fixture
 	last     copies.Result
 	compared []copies.Request
+	// busy is set while another group switches over.
+	busy bool
 }
 
 func newAffected(t *testing.T, topology fleet.Topology) *affected {
@@ -39,7 +42,8 @@ func newAffected(t *testing.T, topology fleet.Topology) *affected {
 
 // advance takes the steps of all operations until they wait, or one starts to move a master.
 func (f *affected) advance() (moves bool) {
-	o := operation.Options{ID: f.id, Job: func(fleet.Operation) (*operation.Done, bool) { return nil, false }}
+	o := operation.Options{ID: f.id, Job: func(fleet.Operation) (*operation.Done, bool) { return nil, f.busy }}
+	o.Known = func(id string) time.Duration { return f.W.Now.Sub(f.W.Requests[id].At) }
 	o.Compared = func(copies.Request) *copies.Result {
 		if len(f.compared) == 0 {
 			return nil
@@ -150,6 +154,21 @@ func TestComparisonExtendsOnlyTheDefaultDeadline(t *testing.T) {
 		if op := f.W.Requests[id]; op.Refused == extend {
 			t.Errorf("default deadline %t: %+v", extend, op)
 		}
+	}
+}
+
+func TestComparisonDoesNotCountAsTimeInTheQueue(t *testing.T) {
+	f := newAffected(t, fleet.Sentinel)
+	id := f.submit(fleet.OperationFailover, func(*fleet.Operation) {})
+	f.advance()
+	f.wait(5 * time.Minute)
+	f.last.Ended, f.busy = f.W.Now, true
+	if f.advance() || f.W.Requests[id].Refused {
+		t.Fatalf("behind the switchover of another group: %+v", f.W.Requests[id])
+	}
+	f.wait(2 * time.Minute)
+	if f.advance(); !strings.Contains(f.W.Requests[id].Outcome, "in the queue") {
+		t.Errorf("after a long wait: %+v", f.W.Requests[id])
 	}
 }
 
