@@ -146,7 +146,7 @@ func (a *attempt) close() {
 }
 
 func (a *attempt) run(ctx context.Context) error {
-	stop := a.keepTracking(ctx)
+	stop := a.keepConnected(ctx)
 	err := a.begin(ctx)
 	if err == nil {
 		err = a.effects.Do(ctx, LabelClear, func(ctx context.Context) error { return a.to.Clear(ctx, a.mark) })
@@ -295,15 +295,14 @@ func (a *attempt) copyAll(ctx context.Context) error {
 	return err
 }
 
-// keepTracking keeps the tracking connections from hitting the source's idle timeout until stop is
-// called.
-func (a *attempt) keepTracking(ctx context.Context) (stop func()) {
+// keepConnected keeps the connections from hitting the source's idle timeout until stop is called.
+func (a *attempt) keepConnected(ctx context.Context) (stop func()) {
 	waiting, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
 		for ctxtime.Sleep(waiting, retryInterval/2) == nil {
 			for _, s := range a.sources {
-				_ = s.sync(ctx) // the first round reports any error
+				_, _ = s.sync(ctx), s.server.Ping(ctx) // the first round reports any error
 			}
 		}
 	})

@@ -252,21 +252,31 @@ func TestAnImportThatSlept(t *testing.T) {
 	}
 }
 
+// TestASourceThatEndsIdleConnections also uses TLS, which hides from the client's pool that a connection was closed.
 func TestASourceThatEndsIdleConnections(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t)
-	f.do("CONFIG", "SET", "timeout", 5) // longer than a stall of the host
-	f.CutOver = &usual
-	f.Hook = func(_ context.Context, l effect.Label, at effect.Point) error {
-		if l == LabelCopy && at == effect.After {
-			time.Sleep(6500 * time.Millisecond)
-		}
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if r, err := Run(ctx, f.Options); err != nil || r.Restarts != 0 {
-		t.Errorf("%+v, %v", r, err)
+	for name, secure := range map[string]bool{"plaintext": false, "TLS": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFixture(t)
+			if secure {
+				ca := f.useTLS()
+				f.From.TLS.RootCAs = ca
+			}
+			f.do("CONFIG", "SET", "timeout", 5) // longer than a stall of the host
+			f.CutOver = &usual
+			f.Hook = func(_ context.Context, l effect.Label, at effect.Point) error {
+				if l == LabelCopy && at == effect.After {
+					time.Sleep(6500 * time.Millisecond)
+				}
+				return nil
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			if r, err := Run(ctx, f.Options); err != nil || r.Restarts != 0 || len(r.Warnings) > 0 {
+				t.Errorf("%+v, %v", r, err)
+			}
+		})
 	}
 }
 

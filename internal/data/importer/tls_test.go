@@ -40,16 +40,24 @@ new server -CA ca.crt -CAkey ca.key -addext subjectAltName=DNS:cache.test
 	}
 }
 
-func TestASourceWithTLS(t *testing.T) {
-	t.Parallel()
-	f, ca := newFixture(t), consultest.NewAuthority(t)
+// useTLS makes the import connect to the source with TLS, and returns the CA, which it does not trust yet.
+func (f *fixture) useTLS() *x509.CertPool {
+	t := f.t
+	ca, pool := consultest.NewAuthority(t), x509.NewCertPool()
 	cert, key := ca.Issue("old", x509.ExtKeyUsageServerAuth)
 	f.From.Addr.Port, f.From.TLS = redistest.FreePort(t, "127.0.0.1"), &tls.Config{MinVersion: tls.VersionTLS12}
 	f.do("CONFIG", "SET", "tls-cert-file", cert, "tls-key-file", key, "tls-auth-clients", "no", "tls-port", f.From.Addr.Port)
+	pool.AddCert(ca.Certificate)
+	return pool
+}
+
+func TestASourceWithTLS(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	ca := f.useTLS()
 	_, err := Run(t.Context(), f.Options)
 	refusedWith(t, err, "unknown authority")
-	f.From.TLS.RootCAs = x509.NewCertPool()
-	f.From.TLS.RootCAs.AddCert(ca.Certificate)
+	f.From.TLS.RootCAs = ca
 	f.follow()
 	f.do("SET", "later", "1")
 	f.cutOver(usual)

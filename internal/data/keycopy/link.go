@@ -58,6 +58,7 @@ func (l *link) client(db int) *goredis.Client {
 			Addr: l.server.Addr, Username: l.server.User, Password: l.server.Password, DB: db, Dialer: l.dial,
 			Protocol: 2, DisableIdentity: true, MaxRetries: -1, DialerRetries: 1, PoolSize: 4 * workers, PipelinePoolSize: -1,
 			ReadTimeout: pipelineTimeout, WriteTimeout: pipelineTimeout, PoolTimeout: pipelineTimeout, ContextTimeoutEnabled: true,
+			ConnMaxIdleTime:          recheckAfter, // with TLS, the pool does not notice that the server has closed a connection
 			MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 			OnConnect: func(ctx context.Context, c *goredis.Conn) error {
 				_ = c.ReadOnly(ctx) // needed for cluster replicas; fails outside a cluster
