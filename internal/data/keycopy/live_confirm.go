@@ -20,6 +20,9 @@ const (
 type suspect struct {
 	name     string
 	attempts int
+	// size is the most memory that it took on any server. hot is set once its contents are given up.
+	size int64
+	hot  bool
 	// fieldExpiry is set once a server has a field expiry in this hash. From then on, all read it field by field.
 	fieldExpiry bool
 	depth       depth
@@ -45,7 +48,9 @@ func (w *walker) confirmInParts(ctx context.Context, db int, keys []*suspect) er
 	for _, server := range servers {
 		replies, _ := server.batchOf(db, keys).measure(ctx) // confirm finds the cause of an error
 		for i, r := range replies {
-			if size := sizeOf(r); size <= w.MaxBytes {
+			size := sizeOf(r)
+			keys[i].size = max(keys[i].size, size)
+			if size <= w.MaxBytes {
 				sizes[i] = max(sizes[i], size)
 			}
 		}
@@ -85,9 +90,11 @@ func (w *walker) confirm(ctx context.Context, db int, keys []*suspect, bytes int
 	var changed, unsure, large []*suspect
 	for i, k := range keys {
 		f := w.judge(a, i)
-		switch {
-		case !f.doubtful || f.steady && a.untouched:
-			if k.deepen(f) {
+		switch settled := !f.doubtful || f.steady && a.untouched; {
+		case settled && k.hot:
+			f.markHot(func(how string) bool { return how == Oversized })
+		case settled:
+			if k.depth < inPieces && k.deepen(f, Oversized) {
 				large = append(large, k)
 			}
 		case f.steady && len(keys) > 1: // the write that WATCH saw may have been to another key
@@ -100,7 +107,11 @@ func (w *walker) confirm(ctx context.Context, db int, keys []*suspect, bytes int
 			w.deferred = append(w.deferred, deferredKey{w, db, k})
 			continue
 		default:
-			f.markHot()
+			f.markHot(func(how string) bool { return how != "" && how != Moving })
+			// The length is quicker to read than the contents, so it may fit between two writes.
+			if k.depth == atOnce && k.size > maxScreened && k.deepen(f, Hot) {
+				k.hot, large = true, append(large, k)
+			}
 		}
 		w.record(Key{db, k.name}, f)
 	}
@@ -117,12 +128,13 @@ func (w *walker) confirm(ctx context.Context, db int, keys []*suspect, bytes int
 	return nil
 }
 
-// deepen reports whether the key must be read at the next depth. If so, it removes the replicas that need that from f.
-func (k *suspect) deepen(f finding) bool {
-	if k.depth == inPieces || !slices.Contains(slices.Collect(maps.Values(f.how)), Oversized) {
+// deepen reports whether any replica has the result open. If so, it removes those replicas from f, and moves the key
+// to the next depth.
+func (k *suspect) deepen(f finding, open string) bool {
+	if !slices.Contains(slices.Collect(maps.Values(f.how)), open) {
 		return false
 	}
-	maps.DeleteFunc(f.how, func(_ *replica, how string) bool { return how == Oversized })
+	maps.DeleteFunc(f.how, func(_ *replica, how string) bool { return how == open })
 	k.depth, k.attempts, k.recorded = k.depth+1, 0, slices.AppendSeq(k.recorded, maps.Keys(f.how))
 	return true
 }
@@ -284,10 +296,10 @@ func (w *walker) judge(a *attempt, i int) finding {
 	return f
 }
 
-// markHot replaces the differences, which could not be confirmed.
-func (f *finding) markHot() {
+// markHot replaces the results that writes have left unconfirmed.
+func (f *finding) markHot(unconfirmed func(how string) bool) {
 	for r, how := range f.how {
-		if how != "" && how != Moving {
+		if unconfirmed(how) {
 			f.how[r] = Hot
 		}
 	}

@@ -13,6 +13,7 @@ import (
 )
 
 // depth is how a key is read. If a key is too large for a depth on any server, all servers read it at the next one.
+// A key that keeps changing while it is read at once is also read by length.
 type depth int
 
 const (

@@ -113,6 +113,31 @@ func TestLargeKeyInUse(t *testing.T) {
 	}
 }
 
+// TestLengthOfHotKey writes to a list, which is small enough for one command, whenever the master's copy is read.
+//
+//suite:engines
+func TestLengthOfHotKey(t *testing.T) {
+	t.Parallel()
+	g := startGroup(t)
+	g.master.Do("EVAL", `for i = 1, 20000 do redis.call("RPUSH", "queue", "job" .. i) end return 1`, 0)
+	g.sync(t)
+	g.one.run("LTRIM queue 2000 -1")
+	sh := g.shard()
+	sh.Master.Dialer = onRequest(func(request string) {
+		if strings.Contains(request, "LRANGE") {
+			g.master.run("RPOPLPUSH queue queue")
+		}
+	})
+	diffs, err := CompareReplicas(t.Context(), sh, ReplicaOptions{})
+	errtest.Must(t, err)
+	if one := diffs[0]; one.Other != 1 || one.Uncompared != 0 {
+		t.Errorf("want a difference in length: %+v", one)
+	}
+	if two := diffs[1]; two.Differing() != 0 || two.Oversized != 0 || two.Equal+two.Hot != 1 {
+		t.Errorf("the intact replica: %+v", two)
+	}
+}
+
 // TestBusyStreamHidesNoDifference has workers on one stream while others differ.
 //
 //suite:engines
