@@ -11,12 +11,15 @@ import (
 // use it.
 const OwnFlushMarker = "LOLWUT"
 
-// Flushes has the counters that reveal a flush. All but Keys and Freeing count since startup or CONFIG RESETSTAT.
+// Flushes has the counters that reveal a flush. All but Keys, DataBytes and Freeing count since startup or
+// CONFIG RESETSTAT.
 type Flushes struct {
 	// All, DB and Own count the successful calls of FLUSHALL, FLUSHDB and OwnFlushMarker.
 	All, DB, Own int64
 	// Keys has the number of keys in each database that has any.
 	Keys map[string]int64
+	// DataBytes is the memory that the keys of all databases take, or 0 if it is not known.
+	DataBytes int64
 	// Freed and Freeing count the objects that a background thread has freed, and has yet to free. An asynchronous flush
 	// adds all its keys. Any other deletion adds a key only if it has many elements.
 	Freed, Freeing int64
@@ -40,6 +43,8 @@ func parseFlushes(replies []*goredis.Cmd) Flushes {
 			f.DB = succeededCalls(value)
 		case "lolwut":
 			f.Own = succeededCalls(value)
+		case "used_memory_dataset":
+			f.DataBytes = number(value)
 		case "lazyfreed_objects":
 			f.Freed = number(value)
 		case "lazyfree_pending_objects":

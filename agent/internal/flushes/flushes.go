@@ -23,6 +23,8 @@ const (
 	pauseFactor                     = 6
 	// trimPeriod is how long after an atomic slot migration a server may still drop the keys of those slots.
 	trimPeriod = time.Minute
+	// minLargeKey is the fewest bytes of a key that goes to the background thread without a flush.
+	minLargeKey = 1 << 10
 )
 
 // Watch follows one server. The zero value is ready to use.
@@ -115,9 +117,11 @@ func (w *Watch) count(now time.Time, info *redis.Info) {
 // droppedDatabase reports whether most keys of a database went to the background thread, and only a flush explains that.
 // Clients may have deleted some keys before the flush, and added some since.
 func droppedDatabase(was, is redis.Flushes) bool {
-	unexplained := is.Freed + is.Freeing - (was.Freed + was.Freeing) - (is.OtherwiseFreed - was.OtherwiseFreed)
+	freed := is.Freed + is.Freeing - (was.Freed + was.Freeing)
+	unexplained := freed - (is.OtherwiseFreed - was.OtherwiseFreed)
 	for db, keys := range was.Keys {
-		if 2*unexplained > keys && 2*is.Keys[db] <= keys {
+		mostGone, mostSmall := 2*is.Keys[db] <= keys, was.DataBytes > 0 && 2*was.DataBytes < keys*minLargeKey
+		if mostGone && (2*unexplained > keys || mostSmall && 2*freed > keys) {
 			return true
 		}
 	}

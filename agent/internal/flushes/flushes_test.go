@@ -192,6 +192,28 @@ func TestFlushThatIsCountedLate(t *testing.T) {
 	}
 }
 
+// TestFlushAmongDeletions has so many calls of DEL that they could have freed all keys, if those were large.
+func TestFlushAmongDeletions(t *testing.T) {
+	t.Parallel()
+	for bytesPerKey, want := range map[int64]string{80: "FLUSHALL or FLUSHDB ran on n1", 8000: ""} {
+		var w Watch
+		var got string
+		for second := range int64(10) {
+			f := redis.Flushes{Keys: map[string]int64{"db0": 100_000}, DataBytes: 100_000 * bytesPerKey}
+			if second >= 2 {
+				f = redis.Flushes{Freed: 100_000}
+			}
+			f.OtherwiseFreed = second * 120_000
+			info := redis.Info{Role: fleet.RoleMaster, Time: time.Unix(second, 0), Flushes: f}
+			e, _ := w.Observe(info.Time, &fleet.InstanceGoal{Group: "main"}, "n1", &info)
+			got += e.What
+		}
+		if got != want {
+			t.Errorf("with keys of %d bytes, the events are %q, want %q", bytesPerKey, got, want)
+		}
+	}
+}
+
 // run polls once a second, and returns the events. flushes reports whether a flush precedes the poll of a second.
 func run(seconds int, flushes func(second int) bool) (events []fleet.Event) {
 	var w Watch
