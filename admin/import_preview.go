@@ -44,8 +44,8 @@ func queryMaster(ctx context.Context, group shards.Servers) (f masterFacts, _ er
 	if f.commands, f.multiKey, err = server.MultiKeyCommands(ctx); err != nil {
 		return f, err
 	}
-	f.settings, err = server.ConfigGet(ctx, "appendonly", "appendfsync", "save", "min-replicas-to-write",
-		"min-replicas-max-lag", "maxmemory-policy", "notify-keyspace-events", "cluster-databases")
+	f.settings, err = server.ConfigGet(ctx, "appendonly", "appendfsync", "no-appendfsync-on-rewrite", "save",
+		"min-replicas-to-write", "min-replicas-max-lag", "maxmemory-policy", "notify-keyspace-events", "cluster-databases")
 	return f, err
 }
 
@@ -130,13 +130,16 @@ func (p *movePreview) describeMisfits(clients traffic.Samples) (lines []string) 
 	}
 	lines = append(lines, p.describeCounts(clients.Calls(), cluster)...)
 	lines = append(lines, p.gaps...)
+	if n := clients.Uncounted(); n > 0 {
+		lines = append(lines, "Not examined: the command counts of "+health.Count(n, "server")+".")
+	}
 	for _, name := range outdated {
 		lines = append(lines, "Not examined: the connections of proxy "+name+"; upgrade redfleet on its host.")
 	}
 	uptime, _ := time.ParseDuration(p.from.info["uptime_in_seconds"] + "s")
 	return append(lines, fmt.Sprintf("Examined: %s of the proxies, the servers' connections and settings, their "+
-		"command counts (the master started %s ago), and a sample of %s in %s. The keys of commands outside the "+
-		"sample are not known.", health.Count(connections, "open connection"), fleet.Duration(uptime),
+		"command counts (the master started %s ago), and a sample of %s from up to %s. The keys of commands outside "+
+		"the sample are not known.", health.Count(connections, "open connection"), fleet.Duration(uptime),
 		health.Count(commands, "command"), traffic.ProxyWindow))
 }
 
@@ -190,7 +193,7 @@ func (p *movePreview) describeCounts(calls map[string]int, cluster traffic.Clust
 			advice = scripts
 		case name == "sort", name == "sort_ro":
 			advice = sorts
-		case name == "exec", slices.Contains(p.to.multiKey, name) && !traffic.Splits(upper):
+		case name == "exec", name == "ssubscribe", slices.Contains(p.to.multiKey, name) && !traffic.Splits(upper):
 			advice = slots
 		}
 		byAdvice[advice] = append(byAdvice[advice], fmt.Sprintf("%s (%s)", upper, health.Count(calls[name], "call")))
@@ -199,45 +202,6 @@ func (p *movePreview) describeCounts(calls map[string]int, cluster traffic.Clust
 		if names := byAdvice[advice]; names != nil {
 			lines = append(lines, advice+": "+strings.Join(names, ", ")+".")
 		}
-	}
-	return lines
-}
-
-// describeDurability describes each way in which the target protects data less than the source.
-func (p *movePreview) describeDurability() (lines []string) {
-	was, next := cmp.Or(p.source.Durability, fleet.Fast), cmp.Or(p.target.Durability, fleet.Fast)
-	switch levels := fleet.Durabilities(); {
-	case p.source.IsSynchronous() && !p.target.IsSynchronous():
-		lines = append(lines, "Synchronous durability ends: a failover of group "+p.target.Name+
-			" can lose acknowledged writes.")
-	case slices.Index(levels, string(next)) < slices.Index(levels, string(was)):
-		lines = append(lines, fmt.Sprintf("The durability drops from %s to %s, so a failure can lose more writes.",
-			was, next))
-	}
-	var weaker []string
-	check := func(name string, lower bool) {
-		if lower {
-			weaker = append(weaker, fmt.Sprintf("%s %q instead of %q", name, p.to.settings[name], p.from.settings[name]))
-		}
-	}
-	old, now, syncs := p.from.settings, p.to.settings, []string{"no", "everysec", "always"}
-	const replicas, lag = "min-replicas-to-write", "min-replicas-max-lag"
-	check("appendonly", old["appendonly"] == "yes" && now["appendonly"] == "no")
-	check("appendfsync", old["appendonly"] == "yes" && now["appendonly"] == "yes" &&
-		slices.Index(syncs, now["appendfsync"]) < slices.Index(syncs, old["appendfsync"]))
-	check("save", now["appendonly"] == "no" && old["save"] != "" && now["save"] == "")
-	check(replicas, p.to.number(replicas) < p.from.number(replicas))
-	check(lag, p.from.number(replicas) > 0 && p.to.number(replicas) > 0 && p.to.number(lag) > p.from.number(lag))
-	if weaker != nil {
-		lines = append(lines, fmt.Sprintf("The settings of group %s give lower durability: %s.", p.target.Name,
-			strings.Join(weaker, ", ")))
-	}
-	if before, after := p.source.Copies(), p.target.Copies(); after < before {
-		lines = append(lines, fmt.Sprintf("Each key will have %s instead of %d.", health.Count(after, "copy"), before))
-	}
-	if before, after := old["maxmemory-policy"], now["maxmemory-policy"]; before != after {
-		lines = append(lines, fmt.Sprintf("At its memory limit, group %s applies maxmemory-policy %s instead of %s.",
-			p.target.Name, after, before))
 	}
 	return lines
 }

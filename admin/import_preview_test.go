@@ -55,7 +55,7 @@ func TestMovePreview(t *testing.T) {
 		redis.SampleOptions{Window: time.Millisecond, MaxCommands: 1, KeyOf: relay.KeyOf})
 	errtest.Must(t, err)
 	lines := p.describeMisfits(traffic.Samples{Proxies: map[string]traffic.ProxySample{"p0": {}},
-		Servers: []traffic.ServerSample{listed}})
+		Servers: []traffic.ServerSample{listed, {}}})
 	t.Log("\n" + strings.Join(lines, "\n"))
 	want := []string{
 		"refuse commands in database 3 (1 open connection",
@@ -76,6 +76,7 @@ func TestMovePreview(t *testing.T) {
 		"BY, GET or STORE: SORT (",
 		"in one slot: BRPOP (1 call), EXEC (",
 		"Not examined: the connections of proxy p0",
+		"Not examined: the command counts of 1 server.",
 		"Examined: 0 open connections",
 	}
 	for _, text := range want {
@@ -90,7 +91,8 @@ func TestMovePreview(t *testing.T) {
 
 func TestMovePreviewOfDurability(t *testing.T) {
 	settings := map[string]string{"appendonly": "yes", "appendfsync": "everysec", "save": "60 1",
-		"min-replicas-to-write": "1", "min-replicas-max-lag": "9", "maxmemory-policy": "noeviction"}
+		"no-appendfsync-on-rewrite": "no",
+		"min-replicas-to-write":     "1", "min-replicas-max-lag": "9", "maxmemory-policy": "noeviction"}
 	for name, c := range map[string]struct {
 		from, to fleet.Durability
 		changed  map[string]string
@@ -106,8 +108,13 @@ func TestMovePreviewOfDurability(t *testing.T) {
 		"no fsync":         {changed: map[string]string{"appendfsync": "no"}, want: `appendfsync "no" instead of "everysec"`},
 		"no replica":       {changed: map[string]string{"min-replicas-to-write": "0"}, want: `to-write "0" instead of "1"`},
 		"a longer lag":     {changed: map[string]string{"min-replicas-max-lag": "10"}, want: `max-lag "10" instead of "9"`},
-		"eviction":         {changed: map[string]string{"maxmemory-policy": "allkeys-lru"}, want: "allkeys-lru instead of noeviction"},
-		"fewer copies":     {nodes: 1, want: "2 copies instead of 3"},
+		"no lag limit":     {changed: map[string]string{"min-replicas-max-lag": "0"}, want: `max-lag "0" instead of "9"`},
+		"rarer snapshots": {changed: map[string]string{"appendonly": "no", "save": "3600 1 60 10000"},
+			want: `save "3600 1 60 10000" instead of "60 1"`},
+		"more snapshots":           {changed: map[string]string{"appendonly": "no", "save": "3600 1 30 1"}, want: `instead of "yes".`},
+		"no fsync during rewrites": {changed: map[string]string{"no-appendfsync-on-rewrite": "yes"}, want: `rewrite "yes"`},
+		"eviction":                 {changed: map[string]string{"maxmemory-policy": "allkeys-lru"}, want: "allkeys-lru instead of noeviction"},
+		"fewer copies":             {nodes: 1, want: "2 copies instead of 3"},
 	} {
 		p := movePreview{
 			source: fleet.GroupSpec{Durability: c.from, Nodes: make([]string, 2+c.nodes)},
@@ -115,6 +122,28 @@ func TestMovePreviewOfDurability(t *testing.T) {
 			from:   masterFacts{settings: settings}, to: masterFacts{settings: maps.Clone(settings)},
 		}
 		maps.Copy(p.to.settings, c.changed)
+		wantBlocker(t, name, p.describeDurability(), c.want)
+	}
+}
+
+func TestMovePreviewOfBackupsAndPartitions(t *testing.T) {
+	every := func(d time.Duration, log bool) fleet.GroupSpec {
+		return fleet.GroupSpec{Backup: fleet.BackupSpec{Every: fleet.Period(d), Log: log}}
+	}
+	for name, c := range map[string]struct {
+		from, to fleet.GroupSpec
+		want     string
+	}{
+		"the same":          {every(time.Hour, true), every(time.Hour, true), ""},
+		"new backups":       {fleet.GroupSpec{}, every(time.Hour, false), ""},
+		"no schedule":       {every(time.Hour, true), fleet.GroupSpec{}, "Scheduled backups end"},
+		"no log":            {every(time.Hour, true), every(time.Hour, false), "Point-in-time recovery ends"},
+		"rarer":             {every(time.Hour, false), every(24*time.Hour, false), "every 1d instead of every 1h"},
+		"rarer, with a log": {every(time.Hour, false), every(24*time.Hour, true), ""},
+		"no site":           {fleet.GroupSpec{Site: &fleet.SiteSpec{}}, fleet.GroupSpec{}, "no standby site"},
+		"no pause":          {fleet.GroupSpec{}, fleet.GroupSpec{OnIsolation: fleet.OnIsolationContinue}, "cut off"},
+	} {
+		p := movePreview{source: c.from, target: c.to}
 		wantBlocker(t, name, p.describeDurability(), c.want)
 	}
 }

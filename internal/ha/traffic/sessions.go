@@ -81,6 +81,16 @@ func (s Samples) Calls() map[string]int {
 	return calls
 }
 
+// Uncounted returns the number of servers whose commands Calls lacks, because they could not be sampled.
+func (s Samples) Uncounted() (servers int) {
+	for _, server := range s.Servers {
+		if len(server.Total) == 0 {
+			servers++
+		}
+	}
+	return servers
+}
+
 // LongestWait returns the longest time for which a proxy waits for a pipeline to end.
 func (s Samples) LongestWait() (longest time.Duration) {
 	for _, p := range s.Proxies {
