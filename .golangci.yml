@@ -47,9 +47,6 @@ linters:
         linters: [revive]
       - path: _test\.go$
         text: context-as-argument
-      # "Deprecated: Use NewName." is all that a former name needs, but revive does not count it as a comment.
-      - path: ^internal/.*/deprecated\.go$
-        text: should have comment
 
 formatters:
   enable:

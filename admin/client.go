@@ -4,8 +4,6 @@
 // Start a request from [param.Defaults]. A method can return a result together with an error, for example the checks
 // of a failed verification. Errors are of type [*Error]. The package prints nothing and reads no terminal or
 // environment variable.
-//
-// It is not a supported Go API.
 package admin
 
 import (

@@ -149,7 +149,7 @@ func (c *Client) UserList(ctx context.Context, r UserListRequest, ui UI) (_ *Use
 				state.World.Groups[g.Name].TwoPasswords})
 		}
 		for _, u := range g.Users {
-			user := User{g.Name, u.Name, "password", u.Rules(), slices.Contains(state.World.Groups[g.Name].Users().Rotating, u.Name)}
+			user := User{g.Name, u.Name, "password", u.Rules(), slices.Contains(state.World.Groups[g.Name].UserList.Rotating, u.Name)}
 			if u.Certificate {
 				user.Login = "certificate"
 			}

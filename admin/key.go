@@ -130,7 +130,7 @@ func (c *Client) KeyRotate(ctx context.Context, r KeyRotateRequest, ui UI) (_ *R
 	}
 	needsKey := func(p fleet.ProxyGroup) bool { // a proxy without a key uses its clients' password
 		rec := e.now.Groups[p.Group]
-		return rec.TLS.Certified() || rec.Users().Own == fleet.OwnUsersUsed && len(p.Keys) > 0
+		return rec.TLS.Certified() || rec.UserList.Own == fleet.OwnUsersUsed && len(p.Keys) > 0
 	}
 	if why := e.now.KeylessProxies(key.Newest(), needsKey); why != "" {
 		return nil, errors.New("nothing was changed: " + why + ", with the same --key")

@@ -120,7 +120,7 @@ func describeConnection(state State, r URLRequest) (_ *Connection, chosen Endpoi
 	a := state.only(r.Group).withProxies().Groups[0]
 	switch {
 	case r.User == "":
-		r.User = state.World.Groups[r.Group].Users().UserForApplications()
+		r.User = state.World.Groups[r.Group].UserList.UserForApplications()
 	case r.User == "default":
 		r.User = ""
 	case !slices.Contains(a.Users, r.User):
@@ -135,7 +135,7 @@ func describeConnection(state State, r URLRequest) (_ *Connection, chosen Endpoi
 		}
 		conn.Endpoints[i].URL, kinds = connectionURL(e, r.User, ""), append(kinds, e.Via)
 	}
-	for _, u := range state.World.Groups[r.Group].Users().Users {
+	for _, u := range state.World.Groups[r.Group].UserList.Users {
 		if !u.Certificate {
 			conn.Users = append(conn.Users, u.Name)
 		}

@@ -75,7 +75,7 @@ func (t *term) decisionOps(state fleet.State, g fleet.Group, events []fleet.Even
 	sec, err := t.newSecret(state, g)
 	if err == nil {
 		sec, err = t.withUsers(state, sec)
-		g.SetUsers(sec.Users.UserList())
+		g.UserList = sec.Users.UserList()
 	}
 	if err == nil {
 		sec.Sentinel, err = t.adoptedSentinelPassword(state, g.Name)

@@ -1,7 +1,5 @@
 // Package docs gives the web UI and the command line the manual's advice for failing checks, so that it is written
 // only once.
-//
-// It is not a supported Go API.
 package docs
 
 import (

@@ -21,8 +21,6 @@
 // For a handover, the proxy stops reading, waits for pending replies, and sends all sockets and their
 // state into one Unix socket. On a reload, it executes its binary again with that descriptor. On a
 // restart, systemd holds the descriptor.
-//
-// This package and its subpackages are not a supported Go API.
 package proxy
 
 import (

@@ -2,8 +2,6 @@
 // each host's state, plans the changes, and checks all hosts before it changes any. On the hosts it runs the steps in
 // host.sh and `redfleet join`. It reaches Consul through the SSH connections, so that the management token is never
 // stored on a host.
-//
-// It is not a supported Go API.
 package deploy
 
 import (

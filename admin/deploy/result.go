@@ -181,7 +181,7 @@ func (r *run) describeGroups(ctx context.Context) error {
 	for _, g := range specOf(state).WithDefaults().Groups {
 		group := GroupResult{Name: g.Name, TLS: g.TLS == fleet.TLSOn, Proxies: []fleet.Addr{}, MasterName: g.Sentinel.MasterName,
 			Sentinels: addresses(g.Sentinel.Nodes, g.Sentinel.Port), Servers: addresses(g.Nodes, g.Port), Synchronous: g.IsSynchronous(),
-			User: state.Groups[g.Name].Users().UserForApplications()}
+			User: state.Groups[g.Name].UserList.UserForApplications()}
 		for _, h := range r.where(func(h *host) bool { return h.Has(specfile.RoleProxy) }) {
 			report := state.Proxies[h.Name].Report
 			i := slices.IndexFunc(report.Groups, func(p fleet.ProxyGroup) bool {

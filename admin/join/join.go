@@ -1,8 +1,6 @@
 // Package join adds a host to a fleet. It validates everything first, then installs the key, tokens
 // and daemon configuration, and waits for the node to report. An application host gets only a proxy
 // and no fleet key. Every step can be interrupted and repeated (promise resumable).
-//
-// It is not a supported Go API.
 package join
 
 import (

@@ -3,8 +3,6 @@
 // real one is configured.
 //
 // The lab only starts and kills processes, which run the same code as in production.
-//
-// It is not a supported Go API.
 package lab
 
 import (

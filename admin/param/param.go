@@ -9,8 +9,6 @@
 // The options are local (the flag refers to this host, so the API does not accept it), file (the API takes the file's
 // content), csv (a list that is also split at commas), hidden, and a single letter as shorthand. A pointer stays nil
 // unless its flag is given. The tag of an embedded struct overrides those of its fields, as in timeout.default:"5m".
-//
-// It is not a supported Go API.
 package param
 
 import (

@@ -1,8 +1,6 @@
 // Package setup creates the initial files of a fleet on the operator's host: the fleet key, a
 // commented spec, the hosts, the daemon settings, and Consul ACL policies and tokens. Existing content is never
 // overwritten, so a second run creates only what is missing (promise resumable).
-//
-// It is not a supported Go API.
 package setup
 
 import (

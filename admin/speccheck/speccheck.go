@@ -1,8 +1,6 @@
 // Package speccheck validates a spec before it is applied. It checks the file itself and tests its
 // directives against the locally installed engine.
 //
-// It is not a supported Go API.
-//
 // It also rejects values that the engine accepts but that would be misread or break the group:
 //   - numbers that overflow, lists of which only the last item applies, and duplicate aliases or buffer classes;
 //   - a maxmemory, maxclients or maxmemory-clients too small for the group's own needs;

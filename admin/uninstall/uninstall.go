@@ -1,7 +1,5 @@
 // Package uninstall removes an uninstalled fleet from Consul, so that its name can be reused. It
 // leaves the nodes' data directories and keys untouched.
-//
-// It is not a supported Go API.
 package uninstall
 
 import (

@@ -123,7 +123,7 @@ func (a *Applier) yield(ctx context.Context, s site.Step, t Target) error {
 		if err := t.Redis.PauseWrites(ctx, yieldPause); err != nil {
 			return err
 		}
-		a.awaitSuccessor(ctx, s.Awaited(), t)
+		a.awaitSuccessor(ctx, s.Successors, t)
 		if err := t.Redis.ReplicaOf(ctx, site.Nowhere()); err != nil {
 			return err
 		}

@@ -1,7 +1,5 @@
 // Package container is the first process of a member's container. It does for the agent and the instances what systemd
 // does on a host: it restarts the agent, reaps orphans, collects logs, and stops a master only after a switchover.
-//
-// It is not a supported Go API.
 package container
 
 import (

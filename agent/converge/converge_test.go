@@ -138,8 +138,6 @@ func TestPlan(t *testing.T) {
 				Redis: &Redis{Role: fleet.RoleReplica, LinkUp: true, CaughtUp: true, AOF: true}}, nil, fleet.Addr{}, ""},
 		"a replica that syncs is not": {goal(fleet.KindRedis, nil),
 			Instance{Identity: group, Unit: up, Memory: Memory{RaisePriority: true}, Redis: &Redis{Role: fleet.RoleReplica, AOF: true}}, nil, fleet.Addr{}, ""},
-		"one of another history is kept from a promotion": {goal(fleet.KindRedis, nil),
-			Instance{Identity: group, Unit: up, Redis: &Redis{Role: fleet.RoleReplica, BranchedOff: true, Priority: 100, AOF: true}}, []Kind{LowerPriority}, fleet.Addr{}, ""},
 		"an append-only file that was removed is recreated": {goal(fleet.KindRedis, nil),
 			Instance{Identity: group, Unit: up, Redis: &Redis{Role: fleet.RoleReplica, AOFIsGone: true, AOF: true}}, []Kind{RenewAOF}, fleet.Addr{}, ""},
 		"an AOF write error outlasts its cause": {goal(fleet.KindRedis, nil),

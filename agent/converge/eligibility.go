@@ -78,7 +78,7 @@ func compared(in Instance) bool {
 // isBehind reports whether a running replica is known to lack writes.
 func isBehind(in Instance) bool {
 	outcome := in.Copies.Verdict().Outcome
-	return in.Redis.BranchedOff || compared(in) && (outcome == newest.Behind || outcome == newest.Awaits)
+	return compared(in) && (outcome == newest.Behind || outcome == newest.Awaits)
 }
 
 // barsPromotion reports whether a replica's position keeps it from being promoted. For the target of a switchover, an

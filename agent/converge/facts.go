@@ -305,10 +305,6 @@ type Redis struct {
 	// CaughtUp is set if the replica has its master's replication ID and nearly its offset. It is
 	// checked only while RaisePriority is pending.
 	CaughtUp bool
-	// BranchedOff makes the replica ineligible.
-	//
-	// Deprecated: The agent no longer sets it, and compares Instance.Copies instead.
-	BranchedOff bool
 	// Skipped is set if a replica lacks a write that it could not run. See Skips.
 	// AwaitsModules is set while the goal's field of that name applies. With either, Electable is set if the server is
 	// in a cluster, which ignores its priority, and is not barred from elections yet.

@@ -30,7 +30,6 @@ func TestPriorityByTheGoal(t *testing.T) {
 		"its failover has ended":   {false, false, replica(1), Memory{PriorityBefore: 50}, "unprefer 50"},
 		"promoted":                 {true, false, Redis{Role: fleet.RoleMaster, Priority: 1}, Memory{PriorityBefore: 50}, "unprefer 50"},
 		"it gets a full sync":      {true, false, Redis{Role: fleet.RoleReplica, Priority: 1}, Memory{PriorityBefore: 50, RaisePriority: true}, "unprefer 50"},
-		"it has branched off":      {true, false, Redis{Role: fleet.RoleReplica, Priority: 100, BranchedOff: true}, Memory{}, "lower-priority 0"},
 		"drained, and preferred":   {true, true, replica(100), Memory{}, "lower-priority 0"},
 		"a drained master":         {false, true, Redis{Role: fleet.RoleMaster, Priority: 100}, Memory{}, "lower-priority 0"},
 		"drained, and in sync":     {false, true, replica(0), Memory{RaisePriority: true}, ""},
@@ -71,7 +70,8 @@ func TestTargetThatSeemsBehind(t *testing.T) {
 // TestWhyADrainedReplicaIsLowered checks that a reason that outlasts the drain takes precedence.
 func TestWhyADrainedReplicaIsLowered(t *testing.T) {
 	g := &fleet.InstanceGoal{Kind: fleet.KindRedis, Assigned: fleet.Running, Drained: true}
-	if steps := planMaintenance(g, Instance{Redis: &Redis{BranchedOff: true, Priority: 100}}, Facts{}); !strings.Contains(steps[0].Reason, "may be newer") {
+	behind := Instance{Redis: &Redis{Role: fleet.RoleReplica, Priority: 100}, Copies: copies(5, -1, 6)}
+	if steps := planMaintenance(g, behind, Facts{}); !strings.Contains(steps[0].Reason, "may be newer") {
 		t.Errorf("%+v", steps)
 	}
 }

@@ -1,7 +1,5 @@
 // Package directives validates directives with the engine of a member, for a caller that has no engine of its own,
 // such as the Kubernetes operator or a laptop. Requests are signed with the fleet key.
-//
-// It is not a supported Go API.
 package directives
 
 import (

@@ -99,7 +99,6 @@ func (o *Observer) clusterDown(ctx context.Context, g fleet.InstanceGoal, state 
 	was := s.Facts.Memory.Seat
 	c := &fence.Cluster{Goal: g.Cluster, Own: was.View(g.Cluster.ID),
 		Promoted: was.Stood || was.Follows != ""} // a replica may have exited before its promotion was seen
-	c.Unwritten = o.Now().Sub(s.Facts.Disk.Dataset.Newest) //nolint:staticcheck // for programs written against 0.3.0
 	text, err := safefile.Read(filepath.Join(dir, nodesconf.File))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && s.Facts.Problem == "" {
 		s.Facts.Problem = err.Error()

@@ -33,10 +33,6 @@ type Options struct {
 	// agent's client is used.
 	Reader    *consul.Client
 	ReaderErr error
-	// TokenFile contains the token for reading the fleet's records. It overrides Reader.
-	//
-	// Deprecated: It remains only for compatibility with version 0.1.0.
-	TokenFile string
 	// Peers maps the names of other nodes to addresses.
 	Peers  map[string]string
 	Listen time.Duration
@@ -67,12 +63,6 @@ func Assemble(ctx context.Context, o Options) (in *Input, close func(), err erro
 		}
 	}
 	reader, closeOwn := in.connect(o)
-	if o.TokenFile != "" {
-		reader, in.WorldErr = in.tokenFileReader(o)
-		if in.WorldErr == nil {
-			defer reader.Close()
-		}
-	}
 	in.load(ctx, reader)
 	in.plan(spec, o.SpecFile)
 	in.distro = in.inspectDistro(ctx)

@@ -1,8 +1,6 @@
 // Package usage keeps the statistics of a node's servers for an hour, serves them on the agent's port, and fetches
 // them from there. It uses the results of the agent's polls, and also samples the master of each replica, so that
 // the history outlasts the master's node.
-//
-// It is not a supported Go API.
 package usage
 
 import (

@@ -72,7 +72,7 @@ func (m *Meter) Sample(ctx context.Context, info *redis.Info, ping func(context.
 	if m.last == nil {
 		return nil
 	}
-	measured := m.last.WithAliases()
+	measured := *m.last
 	measured.Saving = info.Snapshot || info.AOFRewrite
 	return &measured
 }

@@ -141,7 +141,7 @@ func (s *search) buildLayout() {
 	slices.SortFunc(owners, func(a, b nodeInstance) int { return a.Redis.Cluster.Slots[0].First - b.Redis.Cluster.Slots[0].First })
 	for n, master := range owners {
 		shard := fleet.Shard{Number: n + 1, Begins: master.Redis.Cluster.Slots}
-		shard.SetMembers([]fleet.ShardMember{memberOf(master)})
+		shard.Members = []fleet.ShardMember{memberOf(master)}
 		for _, instance := range s.servers {
 			if instance.Redis.Cluster.Follows != master.Redis.Cluster.ID {
 				continue
@@ -150,7 +150,7 @@ func (s *search) buildLayout() {
 				s.refuse("%s has two copies of slots %s, and both would be lost with it: use CLUSTER REPLICATE to point the replica at "+
 					"%s to a master on another node, and a replica on that node to this shard's master", instance.node, shard.Begins.Brief(), instance.Addr)
 			}
-			shard.SetMembers(append(shard.Members, memberOf(instance)))
+			shard.Members = append(shard.Members, memberOf(instance))
 		}
 		l.Shards, rest = append(l.Shards, shard), rest.Without(shard.Begins)
 	}

@@ -56,7 +56,7 @@ func TestClusterIsFound(t *testing.T) {
 	spec := fleet.GroupSpec{Name: "carts", Topology: fleet.Cluster, Engine: "redis", Nodes: []string{"n1", "n2", "n3"}, Port: 7000, Shards: 3, Replicas: &one,
 		Cluster: timeout, Config: fleet.Directives{"appendonly": {"yes"}}}
 	first := fleet.Shard{Number: 1, Begins: fleet.Slots{{First: 0, Last: 5460}}}
-	first.SetMembers([]fleet.ShardMember{{Node: "n2", Port: 7000, ID: adopttest.ID("2", 7000)}, {Node: "n3", Port: 7001, ID: adopttest.ID("3", 7001)}})
+	first.Members = []fleet.ShardMember{{Node: "n2", Port: 7000, ID: adopttest.ID("2", 7000)}, {Node: "n3", Port: 7001, ID: adopttest.ID("3", 7001)}}
 	mark := fleet.AdoptedInstance{Node: "n1", Kind: fleet.KindRedis, Addr: adopttest.Addr("1", 7001), MyID: adopttest.ID("1", 7001),
 		From: fleet.Origin{Unit: "redis-server@7001.service", Conf: "/etc/redis/redis-7001.conf", Dir: "/var/lib/redis/7001", Nodes: "/var/lib/redis/7001/nodes-7001.conf"}}
 	if d := cmp.Diff(spec, f.Spec) + cmp.Diff(first, f.Layout.Shards[0]) + cmp.Diff(mark, f.Adoption.Instances[1]); d != "" || f.Instances[0].Shard != 3 || f.Password != "digest" {

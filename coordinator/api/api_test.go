@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -46,8 +47,8 @@ func newSite(t *testing.T) *site {
 	s := &site{t: t, stand: stand, client: devconsultest.Client(t, consul.Options{Address: addr, Timeout: waittest.Limit})}
 	log, _ := test.NewNullLogger()
 	snapshots := picture.Follow(s.client, "shop")
-	s.server = New(Options{Fleet: "shop", Coordinator: "c1", Client: s.client, Pictures: snapshots, Page: http.NotFoundHandler(), Log: log, Run: echo,
-		Verbs: []Verb{{Verb: rbac.Verb{Name: "do it", Needs: rbac.Operator}, Params: []Param{
+	s.server = New(Options{Fleet: "shop", Coordinator: "c1", Client: s.client, Pictures: snapshots, Page: http.NotFoundHandler(), Log: log,
+		Verbs: []Verb{{Verb: rbac.Verb{Name: "do it", Needs: rbac.Operator}, Handle: echo, Params: []Param{
 			{Name: "group", Arg: true}, {Name: "node", Arg: true, List: true}, {Name: "yes", Type: "boolean"}, {Name: "skip", List: true}}}}})
 	address := consultest.FreeAddr(t)
 	s.base = "http://" + address
@@ -66,11 +67,11 @@ func answers(t *testing.T, address string) bool {
 }
 
 func echo(_ context.Context, c Call) End {
-	fmt.Fprint(c.Out, strings.Join(c.Words, "|"))
+	fmt.Fprint(c.Out, c.Values)
 	for range len(c.Files["lines"]) {
 		fmt.Fprintln(c.Out)
 	}
-	if strings.Contains(strings.Join(c.Words, " "), "--yes=true") {
+	if slices.Contains(c.Values["yes"], "true") {
 		return End{}
 	}
 	fmt.Fprint(c.Err, " Sure?")
@@ -120,10 +121,10 @@ func TestCalls(t *testing.T) {
 		status             int
 		has                string
 	}{
-		"words":                  {"POST", "/v1/do/it", `{"group": "a", "node": ["n1", 2], "yes": true, "skip": "b"}`, nil, 200, `do|it|--skip=b|--yes=true|--|a|n1|2"`},
-		"a value is no flag":     {"POST", "/v1/do/it", `{"group": "--key=/etc/x", "yes": true}`, nil, 200, `|--|--key=/etc/x"`},
-		"saved on Windows":       {"POST", "/v1/do/it/", "\ufeff{\"yes\": true}\r\n", []string{"Content-Type", "Application/JSON; charset=utf-8"}, 200, "--yes=true"},
-		"a question":             {"POST", "/v1/do/it", ``, nil, 428, `"question":"do|it|-- Sure?"`},
+		"values":                 {"POST", "/v1/do/it", `{"group": "a", "node": ["n1", 2], "yes": true, "skip": "b"}`, nil, 200, `map[group:[a] node:[n1 2] skip:[b] yes:[true]]"`},
+		"a value is no flag":     {"POST", "/v1/do/it", `{"group": "--key=/etc/x", "yes": true}`, nil, 200, `group:[--key=/etc/x]`},
+		"saved on Windows":       {"POST", "/v1/do/it/", "\ufeff{\"yes\": true}\r\n", []string{"Content-Type", "Application/JSON; charset=utf-8"}, 200, "yes:[true]"},
+		"a question":             {"POST", "/v1/do/it", ``, nil, 428, `"question":"map[] Sure?"`},
 		"unknown parameter":      {"POST", "/v1/do/it", `{"grop": "a"}`, nil, 400, `did you mean \"group\"`},
 		"two values":             {"POST", "/v1/do/it", `{"group": ["a", "b"]}`, nil, 400, "has 2 values"},
 		"an argument is left":    {"POST", "/v1/do/it", `{"node": "n1"}`, nil, 400, `also specify \"group\"`},
@@ -171,7 +172,7 @@ func TestQuestions(t *testing.T) {
 			})
 			return answer, nil
 		})
-		if end != want || out.String() != "do|it|--|a Sure?" {
+		if end != want || out.String() != "map[group:[a]] Sure?" {
 			t.Errorf("answer %q: %+v after %q", answer, end, out.String())
 		}
 	}

@@ -27,10 +27,6 @@ type Call struct {
 	Files  map[string]string
 	// Streamed is set if the caller sees the output as it is written, and can answer prompts.
 	Streamed bool
-	// Words are the parameters as command-line arguments. They are set only for Options.Run.
-	//
-	// Deprecated: use Values.
-	Words []string
 	// Client uses the caller's token and is not shared with other calls.
 	Client *consul.Client
 	Fleet  string
@@ -80,9 +76,6 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) 
 	call := Call{Values: g.Values, Files: g.Files, Streamed: followed, Fleet: s.o.Fleet, Holder: c.Holder, Via: "api"}
 	if s.o.Pictures != nil && c.Fleet.Covers(rbac.Viewer) {
 		call.Snapshot = s.o.Pictures.Now
-	}
-	if v.Handle == nil {
-		v.Handle, call.Words = s.o.Run, v.words(g)
 	}
 	watches := g.isTrue("watch")
 	if watches && !followed {

@@ -33,10 +33,6 @@ type Options struct {
 	Client   *consul.Client
 	Pictures *picture.Follower
 	Verbs    []Verb
-	// Run executes the commands that have no Handle.
-	//
-	// Deprecated: set Verb.Handle.
-	Run func(context.Context, Call) End
 	// Key loads the fleet key, of which admins need proof if Consul gives everyone that role. It is nil if the callers are
 	// authenticated before they reach the handler.
 	Key func(context.Context) (secret.Key, error)

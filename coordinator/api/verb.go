@@ -207,25 +207,6 @@ func (v Verb) check(g Given) *Problem {
 	return nil
 }
 
-// words returns Call.Words, in which no value can be parsed as a flag.
-func (v Verb) words(g Given) []string {
-	var flags, args []string
-	for _, p := range v.Params {
-		for _, value := range g.Values[p.Name] {
-			if p.Type == "boolean" {
-				value = cmp.Or(value, "true")
-			}
-			if p.Arg {
-				args = append(args, value)
-			} else {
-				flags = append(flags, "--"+p.Name+"="+value)
-			}
-		}
-	}
-	slices.SortStableFunc(flags, func(a, b string) int { return cmp.Compare(a[:strings.Index(a, "=")], b[:strings.Index(b, "=")]) })
-	return slices.Concat(strings.Fields(v.Name), flags, []string{"--"}, args)
-}
-
 func (v Verb) unknown(name string) *Problem {
 	var names []string
 	for _, p := range v.Params {

@@ -46,7 +46,7 @@ func Group(state fleet.State, name string) fleet.Assessment {
 		Progress:  v.progress(),
 		Checks:    checks,
 	}
-	if state.Groups[name].Users().Open == fleet.DefaultOpen {
+	if state.Groups[name].UserList.Open == fleet.DefaultOpen {
 		a.Warnings = append(a.Warnings, fleet.OpenWarning)
 	}
 	a.Warnings = append(a.Warnings, v.updatedEngineWarnings()...)
@@ -62,7 +62,7 @@ func Group(state fleet.State, name string) fleet.Assessment {
 	}
 	if v.rec != nil {
 		a.CredentialsVersion, a.TLS = v.rec.CredentialsVersion, v.rec.TLS.Status(v.g.Port)
-		a.Adopted, a.Users = v.adopted(), fleet.UserNames(v.rec.Users().Users)
+		a.Adopted, a.Users = v.adopted(), fleet.UserNames(v.rec.UserList.Users)
 	}
 	if !v.site.Dormant() { // the active site takes the backups
 		a.Backup = g.Backup.Status(state.Groups[name], state.Now)

@@ -96,9 +96,9 @@ func (v *view) tlsDrift(f *finding) {
 		return
 	}
 	for _, m := range slices.Concat(v.servers, v.sentinels) {
-		if m.inst != nil && m.inst.TLS.WithAliases().Step > v.rec.TLS.Step {
+		if m.inst != nil && m.inst.TLS.Step > v.rec.TLS.Step {
 			f.fail(fmt.Sprintf("%s on %s is at TLS stage %s, ahead of the group's record; if that change was intended, apply its spec again",
-				m.id, m.node, m.inst.TLS.WithAliases().Stage))
+				m.id, m.node, m.inst.TLS.Stage))
 			return
 		}
 	}

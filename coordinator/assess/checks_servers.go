@@ -296,7 +296,7 @@ func (v *view) checkDrift(f *finding) {
 			f.seen += fmt.Sprintf("; not compared on %s, which runs %s until its next restart but has %s installed", m.node, m.inst.Redis.Version, installed)
 		}
 		if drift := m.inst.Redis.Drift; len(drift) > 0 && !slices.Contains(late, m) {
-			f.fail(m.node, "has configuration drift in", strings.Join(drift, ", ")+valuesOf(m.inst.WithAliases().ManualChanges))
+			f.fail(m.node, "has configuration drift in", strings.Join(drift, ", ")+valuesOf(m.inst.ManualChanges))
 		}
 	}
 	v.sentinelDrift(f)

@@ -50,7 +50,7 @@ func reportedLayout(state fleet.State, group string) *fleet.Layout {
 	for i := range l.Shards {
 		s := &l.Shards[i]
 		s.Number = i + 1
-		s.SetMembers(append(s.Members, followers[s.Members[0].ID]...))
+		s.Members = append(s.Members, followers[s.Members[0].ID]...)
 	}
 	return l
 }

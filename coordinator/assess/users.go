@@ -14,7 +14,7 @@ func (v *view) usersDrift(f *finding) {
 	if v.rec == nil {
 		return
 	}
-	switch has := v.rec.Users(); {
+	switch has := v.rec.UserList; {
 	case v.fleetState.ChangesUsers(v.g.Name):
 		f.fail("the latest user changes have not reached every instance yet")
 		return
@@ -29,15 +29,15 @@ func (v *view) usersDrift(f *finding) {
 	}
 	var found []string
 	for _, m := range slices.Concat(live(v.servers), live(v.sentinels)) {
-		if v.rec.Users().Any() && !m.rec.Report.KnowsTLS {
+		if v.rec.UserList.Any() && !m.rec.Report.KnowsTLS {
 			f.fail(string(m.id), "on", m.node, "has none of the group's users because its agent runs an older version")
 		}
-		if (v.rec.Users().Default != nil || v.rec.Users().Open != "") && !m.rec.Report.KnowsDefaultUser {
+		if (v.rec.UserList.Default != nil || v.rec.UserList.Open != "") && !m.rec.Report.KnowsDefaultUser {
 			f.fail(string(m.id), "on", m.node, "may lack the default user's rules because its agent runs an older version")
 		}
-		if u := m.inst.Users; u != nil && len(u.WithAliases().ManualChanges) > 0 {
+		if u := m.inst.Users; u != nil && len(u.ManualChanges) > 0 {
 			found = append(found, "users changed manually in "+string(m.id)+" on "+m.node+": "+
-				strings.Join(u.WithAliases().ManualChanges, ", "))
+				strings.Join(u.ManualChanges, ", "))
 		}
 	}
 	if len(found) > 0 {

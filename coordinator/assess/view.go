@@ -108,7 +108,7 @@ func (m *member) reportedAfter(o *member) bool {
 	return cmp.Or(cmp.Compare(reportTime(m.rec), reportTime(o.rec)), m.at.Compare(o.at)) > 0
 }
 
-func reportTime(r fleet.ReportRecord) uint64 { return cmp.Or(r.WithAliases().ChangeIndex, r.Index) }
+func reportTime(r fleet.ReportRecord) uint64 { return cmp.Or(r.ChangeIndex, r.Index) }
 
 // capAtNow caps at to now, since a node's clock may be ahead.
 func capAtNow(at, now time.Time) time.Time {

@@ -51,7 +51,7 @@ func (c *Clerk) publishGroups(ctx context.Context, r Records, parts fleet.Parts,
 				route.LimitsClients = redisconf.LimitsClients(g.Config)
 				route.KeyEvents = strings.ContainsAny(strings.Join(g.Config["notify-keyspace-events"], ""), "KE")
 			}
-			routed, err := c.route(route, len(r.World.Groups[group].Users().Rotating) > 0, entries)
+			routed, err := c.route(route, len(r.World.Groups[group].UserList.Rotating) > 0, entries)
 			if err != nil {
 				return err
 			}

@@ -86,10 +86,6 @@ type Options struct {
 	Inject func(context.Context) error
 	// Who identifies the lock holder in messages.
 	Who string
-	// Lease is the coordinator's session, or empty in the CLI.
-	Lease string
-	// Shared lets the coordinator's concurrent switchovers share the lock.
-	Shared *Shared
 	// Drill is the lock session of the enclosing drill, if any.
 	Drill string
 	// Move performs a drill's switchover by calling Runner.Run, locally or on a coordinator.
@@ -107,7 +103,7 @@ type Options struct {
 
 // Runner returns the runner for the drill's lock, checks and switchover.
 func (o Options) Runner() switchover.Runner {
-	return switchover.Runner{Client: o.Client, Fleet: o.Fleet, Key: o.Key, Network: o.Network, Lease: o.Lease, Shared: o.Shared,
+	return switchover.Runner{Client: o.Client, Fleet: o.Fleet, Key: o.Key, Network: o.Network,
 		Effects: o.Effects, Random: o.Random, Progress: o.Tell, Starting: o.starting, Moved: o.Moved,
 		Fault: switchover.Fault{Shard: o.Shard, Crash: o.Kind.OnNode(), Outage: o.Cut}}
 }

@@ -36,9 +36,7 @@ const (
 
 // Check checks whether the drill may start. It changes nothing.
 func Check(ctx context.Context, o Options) (Finding, error) {
-	f, err := o.Runner().Check(ctx, o.Request())
-	f.Target.Kind = o.Kind //nolint:staticcheck // for programs written against 0.3.0
-	return f, err
+	return o.Runner().Check(ctx, o.Request())
 }
 
 // Run performs the drill under the lock. It repeats Check first, since the group may have changed

@@ -41,7 +41,6 @@ func Machines(state fleet.State, g fleet.GroupSpec) []cluster.Node {
 	out := make([]cluster.Node, len(g.Nodes))
 	for i, node := range g.Nodes {
 		out[i] = cluster.Node{Name: node, Zone: state.Reports[node].Report.Zone, Area: state.ZoneOf(node), MaxInstances: g.PerNode()}
-		out[i].Room = out[i].MaxInstances //nolint:staticcheck // for programs written against 0.3.0
 	}
 	return out
 }

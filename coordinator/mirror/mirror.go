@@ -76,7 +76,7 @@ const offlineAgentGrace = time.Hour
 // Consul write (hazard K4).
 func Fits(k fleet.Keys, entries []consul.Entry, state fleet.State) bool {
 	for _, r := range state.Reports {
-		if r.Alive && r.WithAliases().ChangeIndex == 0 || r.Report.News == 0 && state.Now.Sub(r.Report.At) < offlineAgentGrace {
+		if r.Alive && r.ChangeIndex == 0 || r.Report.News == 0 && state.Now.Sub(r.Report.At) < offlineAgentGrace {
 			return false
 		}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // Source delivers a fleet's records from a Mirror if the fleet allows it, and otherwise from a watch on all of them. It
-// is not safe for concurrent use, and is not a supported Go API.
+// is not safe for concurrent use.
 type Source struct {
 	Client *consul.Client
 	Keys   fleet.Keys

@@ -74,8 +74,6 @@ type Step struct {
 	// Authority becomes the fleet's CA.
 	Authority *fleet.Authority
 	Events    []fleet.Event
-	// Deprecated: Move replaces Job for a caller that sets Options.Moved, or no Options.Job.
-	Move *Move
 	// Job is started after the write.
 	Job *Job
 }
@@ -87,8 +85,6 @@ type Options struct {
 	// Known returns the monotonic time since this coordinator first saw a token or operation ID. A
 	// new leader starts at zero, which only lengthens waits (hazard M6).
 	Known func(token string) time.Duration
-	// Deprecated: Job also reports switchovers.
-	Moved func(id string) (m *Moved, busy bool)
 	// Job returns the state of an operation's job on this coordinator, or nil. A cluster's job appears only when it has
 	// ended, and only for the current round. If busy is set, no job can start for the operation.
 	Job func(fleet.Operation) (done *Done, busy bool)

@@ -53,7 +53,7 @@ func withTLS(state fleet.State, g fleet.GroupSpec, rec fleet.Group, p *Plan) fle
 	was := rec.TLS
 	for _, node := range nodes(state.Reports) {
 		for _, i := range state.Reports[node].Report.Instances {
-			if i.TLS = i.TLS.WithAliases(); i.GroupID != rec.ID || i.TLS.Step <= rec.TLS.Step {
+			if i.TLS = i.TLS; i.GroupID != rec.ID || i.TLS.Step <= rec.TLS.Step {
 				continue
 			}
 			deployed := DeployedSpec(state, g, rec)

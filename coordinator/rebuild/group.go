@@ -173,7 +173,7 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 		created.CredentialsVersion = min(rec.CredentialsVersion, best.Version)
 		created.TwoPasswords = best.Second() != ""
 		created.Machines = best.Machines
-		created.SetUsers(best.Users.UserList())
+		created.UserList = best.Users.UserList()
 		g := &p.Spec.Groups[len(p.Spec.Groups)-1]
 		g.Users, g.DefaultUser = created.UserList.Users, created.UserList.Default.Spec()
 		if created.UserList.Open == fleet.DefaultOpen {

@@ -160,7 +160,7 @@ func (u *update) takeSecurity(offered fleet.Group, spec fleet.GroupSpec, secrets
 	u.secrets, u.rec.CredentialsVersion = secrets, secrets[0].Version
 	u.rec.TwoPasswords = offered.TwoPasswords
 	u.rec.Machines = offered.Machines
-	u.rec.SetUsers(offered.Users())
+	u.rec.UserList = offered.UserList
 	u.spec = u.spec.WithUsersOf(spec)
 	if secrets[0].TLS != nil {
 		u.spec.Certificates = spec.Certificates

@@ -1,5 +1,5 @@
 // Package kubernetes tests the image, the chart and the operator on real kubelets, with kubectl and helm only. Run it
-// with `make test-kubernetes`. It is not a supported Go API.
+// with `make test-kubernetes`.
 //
 // All tests share one cluster and run one after the other, each in its own namespace. Each prints a line such as
 //

@@ -5,12 +5,10 @@ package drill
 
 import (
 	"time"
-
-	"github.com/redfleet/redfleet/internal/ha/switchover"
 )
 
 // Kind is the type of failure that a drill injects.
-type Kind = switchover.DrillKind
+type Kind string
 
 // The kinds of drills.
 const (
@@ -25,6 +23,9 @@ const (
 
 // Kinds returns all kinds of drills.
 func Kinds() []Kind { return []Kind{Failover, Kill, Isolate} }
+
+// OnNode reports whether the drill injects its fault on the master's node.
+func (k Kind) OnNode() bool { return k == Kill || k == Isolate }
 
 // Limits and default for the length of an isolation, whose end is scheduled in advance.
 const (

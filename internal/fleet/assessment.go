@@ -214,9 +214,6 @@ type ReportRecord struct {
 	ChangeIndex uint64
 	// Problem is set when the record could not be read; Report is then empty.
 	Problem string
-
-	// Deprecated: Use ChangeIndex.
-	Said uint64 `json:"-"`
 }
 
 // ServiceEntry is one registered instance of a service.

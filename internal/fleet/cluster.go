@@ -81,9 +81,6 @@ type Shard struct {
 	Probe  string `json:"probe,omitempty"`
 	// Leaves marks the shard for removal once its slots have moved.
 	Leaves bool `json:"leaves,omitempty"`
-
-	// Deprecated: Use Members, whose elements Seats shares.
-	Seats []ShardMember `json:"-"`
 }
 
 // ShardMember is one instance of a cluster.
@@ -158,11 +155,7 @@ func (l *Layout) Clone() *Layout {
 	c := *l
 	c.Shards, c.Retired = slices.Clone(l.Shards), slices.Clone(l.Retired)
 	for i := range c.Shards {
-		s := &c.Shards[i]
-		members, _ := bothLists(s.Members, s.Seats)
-		if s.Members = slices.Clone(members); s.Seats != nil {
-			s.Seats = s.Members
-		}
+		c.Shards[i].Members = slices.Clone(c.Shards[i].Members)
 	}
 	return &c
 }

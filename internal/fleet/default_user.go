@@ -152,7 +152,7 @@ func (u *Users) Advance(own OwnUsers) {
 // default: its old servers lack ForAdmin, and could not replicate a command that is disabled there.
 func (st State) Admin(group string) Purpose {
 	rec := st.Groups[group]
-	if !rec.Users().Default.Restrict() || st.Spec == nil {
+	if !rec.UserList.Default.Restrict() || st.Spec == nil {
 		return ""
 	}
 	spec := st.Spec.Spec.WithDefaults()

@@ -65,7 +65,7 @@ type Upgrade struct {
 func (r *Report) Engine(e EngineSpec) (version, problem string) {
 	among := r.Engines
 	if e.Version != "" {
-		among = slices.Concat(r.WithAliases().OtherEngines, r.Engines)
+		among = slices.Concat(r.OtherEngines, r.Engines)
 	}
 	for _, has := range among {
 		if has.Problem == "" && e.Accepts(has.Name, has.Version) {

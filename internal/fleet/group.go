@@ -77,9 +77,6 @@ type Group struct {
 	Cutover Cutover `json:"cutover,omitzero"`
 	// Inherited lists the proxy addresses that the group has taken over in cutovers.
 	Inherited []InheritedAddress `json:"inherited,omitempty"`
-
-	// Deprecated: Use UserList.
-	Roster UserList `json:"-"`
 }
 
 // Settings is the latest change to the directives of a serving group.

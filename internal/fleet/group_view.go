@@ -132,7 +132,7 @@ func (st State) nodeExcerpt(node, group string, adopted Adoption) (n NodeView) {
 	n.Report = &report
 	n.Alive = rec.Alive
 	n.Index = rec.Index
-	n.Said = rec.WithAliases().ChangeIndex
+	n.Said = rec.ChangeIndex
 	n.Problem = rec.Problem
 	n.Silence = st.WhyUnresponsive(node)
 	age := st.Now.Sub(report.At)
@@ -202,7 +202,7 @@ func (v GroupView) State(now time.Time) State {
 		if signed := now.Add(-HeartbeatInterval); n.Signs && rec.Report.At.Before(signed) {
 			rec.Report.At = signed
 		}
-		state.Reports[node] = rec.WithAliases()
+		state.Reports[node] = rec
 		for _, i := range rec.Report.Instances {
 			if n.Silence != "" {
 				state.Silent[QualifiedID(node, i.ID)] = MissedCheck{Why: n.Silence, Index: n.Index}

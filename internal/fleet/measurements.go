@@ -40,9 +40,6 @@ type Measurements struct {
 	CommonError string `json:"common_error,omitempty"`
 	// Unknown maps each gate that could not be measured to the reason.
 	Unknown map[Gate]string `json:"unknown,omitempty"`
-
-	// Deprecated: Use Performance.
-	Pace Performance `json:"-"`
 }
 
 // Performance is a server's error rate and latency. Times are medians, rounded up to a power of two in

@@ -139,9 +139,6 @@ type ProxyReport struct {
 	Former []ProxyGroup `json:"former,omitempty"`
 	// Zone is the zone that the proxy runs in, if it knows.
 	Zone string `json:"zone,omitempty"`
-
-	// Deprecated: Use Endpoints.
-	Reach Endpoints `json:"-"`
 }
 
 // Balancer is a load balancer in front of a group's proxies. It forwards each port to the same port of a proxy.

@@ -35,7 +35,7 @@ func (st State) missingLogin(p ProxyGroup, own OwnUsers) string {
 
 // ProxyLockout returns why a proxy cannot serve the named users of a group now, or "" if it can or there are none.
 func (st State) ProxyLockout(p ProxyGroup) string {
-	switch users := st.Groups[p.Group].Users(); {
+	switch users := st.Groups[p.Group].UserList; {
 	case !hasPasswordUsers(users.Users):
 		return ""
 	case p.LockedOut:

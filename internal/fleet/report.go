@@ -89,9 +89,6 @@ type Report struct {
 	Newer *Secret `json:"newer,omitempty"`
 	// DeletedBinary lists the node's daemons, by unit, whose binary was deleted or replaced after they started.
 	DeletedBinary []string `json:"deleted_binary,omitempty"`
-
-	// Deprecated: Use OtherEngines.
-	Beside []EngineReport `json:"-"`
 }
 
 // EngineReport is one engine installed on a node.
@@ -164,9 +161,6 @@ type InstanceReport struct {
 	// than its earlier attempts, by the node's clock.
 	Progress   *Progress `json:"progress,omitempty"`
 	AdvancedAt time.Time `json:"advanced_at,omitzero"`
-
-	// Deprecated: Use ManualChanges.
-	ByHand []Drifted `json:"-"`
 }
 
 // RefusesLogin reports whether the process refuses the credentials of its own agent.
@@ -290,9 +284,6 @@ type RedisReport struct {
 	// Settings is the last settings change that the server applied, or rejected with SettingsError.
 	Settings      int    `json:"settings,omitempty"`
 	SettingsError string `json:"settings_error,omitempty"`
-
-	// Deprecated: Use Measurements.
-	Vitals *Measurements `json:"-"`
 }
 
 // FullMemory describes a server at maxmemory with nothing to evict.
@@ -363,9 +354,6 @@ type SeenInstance struct {
 	ReportsMaster bool `json:"says_master,omitempty"`
 	// Priority is a replica's slave-priority.
 	Priority int `json:"priority,omitempty"`
-
-	// Deprecated: Use ReportsMaster.
-	SaysMaster bool `json:"-"`
 }
 
 // ReportsSettings reports whether the agent fills in RedisReport.Settings. Version 0.1.0 does not,
@@ -399,6 +387,5 @@ func (r *Report) UnmarshalJSON(b []byte) error {
 		return err
 	}
 	r.Address, r.Hostname = Host(r.Address), Host(r.Hostname)
-	*r = r.withAllAliases()
 	return nil
 }

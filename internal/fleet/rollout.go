@@ -41,9 +41,6 @@ type Canary struct {
 	Invocation string `json:"invocation"`
 	// WorseSince is when the server began to perform worse than before, or zero.
 	WorseSince time.Time `json:"worse,omitzero"`
-
-	// Deprecated: Use WorseSince.
-	Worse time.Time `json:"-"`
 }
 
 // Rolling is a rollout's progress in one group.

@@ -7,7 +7,7 @@ import "slices"
 // against the servers, so it would let in anyone who can reach it.
 func (p Parts) Route(group string) (Route, bool) {
 	g := p.newestGoal(group)
-	users := p.state.Groups[group].Users()
+	users := p.state.Groups[group].UserList
 	if g == nil || p.state.Groups[group].Phase != PhaseServing || users.Open != "" {
 		return Route{}, false
 	}

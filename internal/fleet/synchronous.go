@@ -39,11 +39,6 @@ func (m Monitor) SynchronousLostAfter() time.Duration {
 // SynchronousBusyFor returns how long a silent master may keep its role while its process exists and its node is reachable.
 func (m Monitor) SynchronousBusyFor() time.Duration { return cmp.Or(m.LostAfter.Std(), MaxBusy) }
 
-// SentinelFailsOver reports whether the group's sentinels choose its master. In a synchronous group, the agents do.
-//
-// Deprecated: It ignores standby sites. Test Monitor and Synchronous instead.
-func (g *InstanceGoal) SentinelFailsOver() bool { return g.Monitor != nil && g.Synchronous == 0 }
-
 // InSyncReport is the in-sync set of a synchronous group.
 type InSyncReport struct {
 	// Term increases with each new master, and Master is that master's node. Members are the nodes that have every

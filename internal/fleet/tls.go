@@ -74,9 +74,6 @@ type TLSReport struct {
 	Code  Code   `json:"waits_code,omitempty"`
 	// ClearClients lists some hosts with plaintext connections, at TLSReady.
 	ClearClients []string `json:"clear_clients,omitempty"`
-
-	// Deprecated: Use TLSMode.
-	Way TLSMode `json:"-"`
 }
 
 // TLSMode is a group's TLS mode, zero if it never had TLS. Addresses are the same at every stage;
@@ -204,7 +201,7 @@ func (g Group) CannotJoin(spec GroupSpec, r Report) string {
 		return r.LacksModules(spec.Modules)
 	case spec.Sentinel.LostAfter > 0 && !r.KnowsLostAfter:
 		return "the group has lost_after, and the agent on " + r.Node + " runs an older version: upgrade it first"
-	case (spec.DefaultRules() != nil || g.Users().Default != nil || g.Users().Open != "") && !r.KnowsDefaultUser:
+	case (spec.DefaultRules() != nil || g.UserList.Default != nil || g.UserList.Open != "") && !r.KnowsDefaultUser:
 		return "the group has rules for the default user, and the agent on " + r.Node + " runs an older version: upgrade it first"
 	case spec.CannotRespondToFaults(r) != "":
 		return spec.CannotRespondToFaults(r)
@@ -220,7 +217,7 @@ func (g Group) CannotJoin(spec GroupSpec, r Report) string {
 	case spec.IsSynchronous():
 		has = "synchronous durability"
 	case g.TLS.Certified() || spec.UsesTLS():
-	case g.Users().Any() || spec.NeedsUsers():
+	case g.UserList.Any() || spec.NeedsUsers():
 		has = "users"
 	default:
 		return ""

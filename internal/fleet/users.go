@@ -216,11 +216,6 @@ type UsersReport struct {
 	Refused   string `json:"refused,omitempty"`
 	// ManualChanges describes the first few manual changes to users.
 	ManualChanges []string `json:"by_hand,omitempty"`
-
-	// Deprecated: Use Validated.
-	Judged int `json:"-"`
-	// Deprecated: Use ManualChanges.
-	ByHand []string `json:"-"`
 }
 
 // The kinds of user operations. They are separate so that a coordinator without user support
@@ -254,7 +249,7 @@ func (st State) ChangesUsers(group string) bool {
 
 // CannotChangeUsers returns why a serving group cannot get the users in g, or "". Removing all users is nearly always possible.
 func (st State) CannotChangeUsers(g GroupSpec) string {
-	if rec := st.Groups[g.Name]; g.NeedsUsers() || rec.Adopted.Unmoved(g) || rec.Users().Open != "" {
+	if rec := st.Groups[g.Name]; g.NeedsUsers() || rec.Adopted.Unmoved(g) || rec.UserList.Open != "" {
 		return st.CannotHaveUsers(g)
 	}
 	return ""

@@ -32,7 +32,7 @@ func (g Goal) visibleTo(group string) Goal {
 
 // visibleTo returns the facts about a node, and only those of its instances that the group runs or adopts.
 func (r Report) visibleTo(group string, adopted Adoption) Report {
-	r = r.WithAliases()
+	r = r
 	return Report{Format: r.Format, Node: r.Node, Agent: r.Agent, Boot: r.Boot, MachineID: r.MachineID, Address: r.Address,
 		Protocol: r.Protocol, KnowsSecureSite: r.KnowsSecureSite, KnowsSentinelAccess: r.KnowsSentinelAccess,
 		KnowsFaultResponses: r.KnowsFaultResponses, KnowsCutover: r.KnowsCutover,
@@ -41,7 +41,7 @@ func (r Report) visibleTo(group string, adopted Adoption) Report {
 		KnowsStats: r.KnowsStats, HTTPSIssuer: r.HTTPSIssuer,
 		KnowsModules: r.KnowsModules, Modules: r.Modules,
 		Engines: r.Engines, OtherEngines: r.OtherEngines, Keys: r.Keys, OwnKey: r.OwnKey, KnowsSocket: r.KnowsSocket, DeletedBinary: r.DeletedBinary,
-		KnowsLostAfter: r.KnowsLostAfter, KnowsSynchronous: r.KnowsSynchronous, Beside: r.Beside,
+		KnowsLostAfter: r.KnowsLostAfter, KnowsSynchronous: r.KnowsSynchronous,
 		Instances: filter(r.Instances, func(i *InstanceReport) bool { return i.Group == group }),
 		Foreign: filter(r.Foreign, func(u *Unmanaged) bool {
 			return slices.ContainsFunc(adopted.Instances, func(i AdoptedInstance) bool { return i.Node == r.Node && i.From.Unit == u.Unit })

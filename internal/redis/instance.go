@@ -52,9 +52,6 @@ type Instance struct {
 	LinkDownFor time.Duration
 	Priority    int
 	Offset      int64
-
-	// Deprecated: Use ReportsMaster.
-	SaysMaster bool `json:"-"`
 }
 
 // Has reports whether a flag is set.
@@ -128,8 +125,7 @@ const demoteAfter, promotionTime = 8 * time.Second, 2 * time.Second
 // WouldDemote reports whether the sentinel could undo this replica's promotion, because its next INFO is near and the
 // last one dates from an earlier time as master (hazard S25). An overdue INFO does not count, since it may never come.
 func (i *Instance) WouldDemote() bool {
-	return (i.ReportsMaster || i.SaysMaster) &&
-		i.RoleAge > demoteAfter-promotionTime && i.InfoAge < infoPeriod+promotionTime
+	return i.ReportsMaster && i.RoleAge > demoteAfter-promotionTime && i.InfoAge < infoPeriod+promotionTime
 }
 
 func parseInstances(items []any) []Instance {
@@ -205,7 +201,6 @@ func (i *Instance) parseReplicaField(key string, v any) {
 		}
 	case "role-reported":
 		i.ReportsMaster = text(v) == "master"
-		i.SaysMaster = i.ReportsMaster
 	case "role-reported-time":
 		i.RoleAge = millis(v)
 	case "master-port":

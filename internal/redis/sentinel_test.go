@@ -265,9 +265,6 @@ func TestSentinelCalls(t *testing.T) {
 	ctx := t.Context()
 	m := secured(t)
 	c := dialSentinel(t, sentinel(t, 0, m.addr).addr)
-	if got, err := c.MyID(ctx); got != id(0) || err != nil {
-		t.Errorf("myid: %s, %v", got, err)
-	}
 	if got, err := c.GetMasterAddr(ctx, "main"); got != m.addr || err != nil {
 		t.Errorf("master's address: %v, %v", got, err)
 	}
@@ -277,16 +274,13 @@ func TestSentinelCalls(t *testing.T) {
 	if got, err := c.Sentinels(ctx, "main"); len(got) != 0 || err != nil {
 		t.Errorf("sentinels: %v, %v", got, err)
 	}
-	if err := c.CKQuorum(ctx, "main"); !errors.Is(err, redis.ErrNoQuorum) {
-		t.Errorf("ckquorum: %v", err)
-	}
 	if err := c.Failover(ctx, "main"); !errors.Is(err, redis.ErrNoGoodReplica) {
 		t.Errorf("failover without a replica: %v", err)
 	}
 	_, err := c.GetMasterAddr(ctx, "other")
 	_, err2 := c.Master(ctx, "other")
 	_, err3 := c.Replicas(ctx, "other")
-	for _, err := range []error{err, err2, err3, c.CKQuorum(ctx, "other"), c.Failover(ctx, "other")} {
+	for _, err := range []error{err, err2, err3, c.Failover(ctx, "other")} {
 		if !errors.Is(err, redis.ErrNoMaster) {
 			t.Errorf("a master that it does not watch: %v", err)
 		}

@@ -174,7 +174,7 @@ func (v *View) parseMaster(replies []*goredis.Cmd) (sure bool) {
 		seen, ok := seenInstance(&v.Replicas[n])
 		seen.Promotable = v.Replicas[n].Promotable(&v.Master)
 		seen.Priority, seen.ReportsMaster = v.Replicas[n].Priority, v.Replicas[n].ReportsMaster
-		v.Report.Replicas = append(v.Report.Replicas, seen.WithAliases())
+		v.Report.Replicas = append(v.Report.Replicas, seen)
 		sure = sure && ok
 	}
 	peers, _ := replies[viewPeers].Slice()

@@ -1,7 +1,5 @@
 // Package operator turns each RedisGroup into Kubernetes objects and a fleet of one group, and the group's health into
 // conditions. It runs the fleet's store and coordinator, and decides no roles itself.
-//
-// It is not a supported Go API.
 package operator
 
 import (

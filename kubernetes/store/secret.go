@@ -1,7 +1,5 @@
 // Package store keeps the records of each RedisGroup in a Secret, and serves them to its pods through the part of
 // Consul's API that internal/dcs/devconsul implements.
-//
-// It is not a supported Go API.
 package store
 
 import (

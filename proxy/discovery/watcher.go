@@ -3,8 +3,6 @@
 //
 // It learns the group password when a server accepts it from a client, and follows rotations through the master's
 // masterauth, which anyone with the old password can read. Until then it uses the proxy user, if the group has one.
-//
-// It is not a supported Go API.
 package discovery
 
 import (

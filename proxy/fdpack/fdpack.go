@@ -1,8 +1,6 @@
 // Package fdpack packs open sockets and their metadata into one file descriptor, for handover to the next process. The
 // descriptor is a Unix socket with queued SCM_RIGHTS messages, so nothing is written to disk and systemd stores one
 // descriptor instead of thousands. It can be unpacked only once.
-//
-// It is not a supported Go API.
 package fdpack
 
 import (

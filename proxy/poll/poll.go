@@ -1,7 +1,5 @@
 // Package poll lets one goroutine serve many connections. A connection needs no goroutine or buffer
 // of its own, and input that arrives together can be forwarded in one write.
-//
-// It is not a supported Go API.
 package poll
 
 import (

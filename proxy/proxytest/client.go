@@ -1,6 +1,4 @@
 // Package proxytest provides helpers for proxy tests: a minimal client, real servers, a relay and certificates.
-//
-// It is not a supported Go API.
 package proxytest
 
 import (

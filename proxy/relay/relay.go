@@ -8,8 +8,6 @@
 // Each round of the event loop (loop.go) reads from the ready sockets, turns commands into requests (command.go),
 // dispatches them to links (send.go), matches the replies (reply.go), and delivers them in order (request.go). In a
 // synchronous group, replies are first held (held.go) until the replicas have the data (barrier.go).
-//
-// It is not a supported Go API.
 package relay
 
 import (

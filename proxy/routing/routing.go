@@ -5,8 +5,6 @@
 // all writes to the old master stop within Fence without coordination. A proxy waits that long
 // before using the new master, unless the old one reports being a replica or has exited, or all leases
 // lapsed before the failover (see lapse.go). In a cluster, each master has its own lease (see confirm.go).
-//
-// It is not a supported Go API.
 package routing
 
 import (

@@ -1,5 +1,5 @@
 // Package platform holds what differs between the ways to run a node's instances: as systemd units, as plain
-// processes, or in a container. It is not a supported Go API.
+// processes, or in a container.
 package platform
 
 import (

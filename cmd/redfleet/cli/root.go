@@ -1,7 +1,5 @@
 // Package cli assembles the command line. Each group of --help is a subpackage, which holds only flags, help texts and
 // rendering; what a command does is in package admin.
-//
-// It is not a supported Go API.
 package cli
 
 import (

@@ -23,7 +23,7 @@ func Kind() operation.Kind {
 	return operation.Kind{
 		Name:      fleet.OperationFailover,
 		Phases:    []fleet.OperationPhase{fleet.OperationSteering, fleet.OperationRunning},
-		Next:      operation.Gated(withDeprecatedMoves(nextWithRecord)),
+		Next:      operation.Gated(nextWithRecord),
 		Brief:     true,
 		KeepsSpec: true,
 		Patience:  queueTimeout,

@@ -187,7 +187,7 @@ func whyBehind(all []instance, rec fleet.Group, to fleet.TLSStage) string {
 // turnsBack reports whether an instance lags behind the recorded step. The group may be unhealthy
 // until all match.
 func turnsBack(all []instance, rec fleet.Group) bool {
-	return slices.ContainsFunc(all, func(i instance) bool { return i.report.TLS.WithAliases().Step != rec.TLS.Step })
+	return slices.ContainsFunc(all, func(i instance) bool { return i.report.TLS.Step != rec.TLS.Step })
 }
 
 // whyUncertified returns a reason to wait until every instance has the issuer. A TLS server needs it

@@ -198,8 +198,5 @@ func (g group) drained() (_ decision, waits bool) {
 
 // measurements returns the server's latest measurements, or nil.
 func (g group) measurements(i instance) *fleet.Measurements {
-	if m := g.reportedState(i).WithAliases().Measurements; m != nil {
-		return new(m.WithAliases())
-	}
-	return nil
+	return g.reportedState(i).Measurements
 }

@@ -188,7 +188,7 @@ func begin(state fleet.State, op fleet.Operation, p progress) (operation.Step, b
 // soak waits out the soak time. If the canary fails, it halts, and the next server becomes the
 // canary.
 func soak(state fleet.State, op fleet.Operation) (operation.Step, bool) {
-	c := op.Canary.WithAliases()
+	c := op.Canary
 	if !slices.Contains(op.Groups, c.Group) || state.Groups[c.Group].Settings == nil { // the group was taken over or removed
 		op.Canary = fleet.Canary{}
 		return operation.Advance(state, op, fleet.OperationCanary, "")
@@ -206,7 +206,7 @@ func soak(state fleet.State, op fleet.Operation) (operation.Step, bool) {
 		return extendSoak(state, op, gate, closed)
 	}
 	if !c.WorseSince.IsZero() {
-		op.Canary.SetWorseSince(time.Time{})
+		op.Canary.WorseSince = time.Time{}
 		return operation.Step{Requests: []fleet.Operation{op}}, true
 	}
 	if state.Now.Sub(op.Since) < op.Rollout.Soak.Std() {
@@ -223,11 +223,11 @@ const soakGateTimeout = 15 * time.Second
 // the same canary again. A save is exempt from soakGateTimeout, because it is normal work and slows any
 // disk.
 func extendSoak(state fleet.State, op fleet.Operation, gate fleet.Gate, closed string) (operation.Step, bool) {
-	was, why := op.Canary.WithAliases().WorseSince, op.Canary.Group+": "+closed
-	op.Canary.SetWorseSince(cmp.Or(was, state.Now))
+	was, why := op.Canary.WorseSince, op.Canary.Group+": "+closed
+	op.Canary.WorseSince = cmp.Or(was, state.Now)
 	lasts := state.Now.Sub(op.Canary.WorseSince) >= soakGateTimeout
 	if gate == fleet.GateSave {
-		op.Canary.SetWorseSince(time.Time{})
+		op.Canary.WorseSince = time.Time{}
 		lasts = false
 	}
 	overdue := state.Now.Sub(op.Since) >= op.Rollout.Soak.Std()+op.Rollout.Deadline.Std()
@@ -241,7 +241,7 @@ func extendSoak(state fleet.State, op fleet.Operation, gate fleet.Gate, closed s
 }
 
 func halt(state fleet.State, op fleet.Operation, failed []string) (operation.Step, bool) {
-	op.Canary.SetWorseSince(time.Time{})
+	op.Canary.WorseSince = time.Time{}
 	why := strings.Join(failed[:min(len(failed), maxNamed)], "; ")
 	if len(failed) > maxNamed {
 		why += fmt.Sprintf("; and %d more (see redfleet events)", len(failed)-maxNamed)

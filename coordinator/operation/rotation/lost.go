@@ -115,7 +115,7 @@ func putBack(state fleet.State, sec fleet.Secret, o operation.Options, event fle
 func resume(state fleet.State, o operation.Options) (operation.Step, bool) {
 	two := map[string]bool{}
 	for name, rec := range state.Groups {
-		if (rec.TwoPasswords || len(rec.Users().Rotating) > 0) && serves(state, name) && !state.Rotates(name) {
+		if (rec.TwoPasswords || len(rec.UserList.Rotating) > 0) && serves(state, name) && !state.Rotates(name) {
 			two[name] = true
 		}
 	}
@@ -123,7 +123,7 @@ func resume(state fleet.State, o operation.Options) (operation.Step, bool) {
 		if sec, err := o.Secrets.Of(name); err == nil {
 			var how fleet.Rotation
 			if rec := state.Groups[name]; !rec.TwoPasswords {
-				how.User = rec.Users().Rotating[0]
+				how.User = rec.UserList.Rotating[0]
 			}
 			sec, _ = sec.OfUser(how.User)
 			how.Back, how.Grace = sec.Back, sec.Grace

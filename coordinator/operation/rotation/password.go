@@ -188,7 +188,7 @@ func put(s *operation.Step, state fleet.State, sec fleet.Secret) {
 	rec := state.Groups[sec.Group]
 	rec.CredentialsVersion = sec.Version
 	rec.TwoPasswords = sec.Second() != ""
-	rec.SetUsers(sec.Users.UserList())
+	rec.UserList = sec.Users.UserList()
 	rec.Machines = sec.Machines
 	s.Groups, s.Secrets = append(s.Groups, rec), append(s.Secrets, sec)
 }

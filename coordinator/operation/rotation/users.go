@@ -87,7 +87,7 @@ func nextUsers(state fleet.State, op fleet.Operation, o operation.Options) (oper
 // laggingProxy returns a running proxy that does not know yet which users to log in as, or "". The next step could take its
 // login away, and it would disconnect its clients.
 func laggingProxy(state fleet.State, group string) string {
-	users := state.Groups[group].Users()
+	users := state.Groups[group].UserList
 	lags := func(g fleet.ProxyGroup) bool {
 		return g.Group == group && g.AvoidDefault != nil && *g.AvoidDefault != users.AvoidDefault
 	}
@@ -151,7 +151,7 @@ func validationResults(state fleet.State, sec fleet.Secret) (waits []string, ref
 	var why []string
 	away := nodesBehind(state, only(sec.Group))
 	validated := func(i instance) bool {
-		return i.seen.Users != nil && i.seen.Users.WithAliases().Validated == sec.Users.Proposal
+		return i.seen.Users != nil && i.seen.Users.Validated == sec.Users.Proposal
 	}
 	refuse := nodesWith(state, only(sec.Group), func(i instance) bool {
 		refuses := validated(i) && i.seen.Users.Refused != ""

@@ -29,7 +29,7 @@ func measurementsOf(i *fleet.InstanceReport) *fleet.Measurements {
 	if i == nil || i.Redis == nil {
 		return nil
 	}
-	return i.Redis.WithAliases().Measurements
+	return i.Redis.Measurements
 }
 
 // sizeOf returns the size that a new replica of the shard will have.

@@ -188,7 +188,7 @@ func (ru run) removeMembers(members []fleet.ShardMember) (operation.Step, bool) 
 	}
 	for i := range l.Shards {
 		s := &l.Shards[i]
-		s.SetMembers(slices.DeleteFunc(s.Members, func(m fleet.ShardMember) bool { return slices.Contains(l.Retired, m.ID) }))
+		s.Members = slices.DeleteFunc(s.Members, func(m fleet.ShardMember) bool { return slices.Contains(l.Retired, m.ID) })
 		if len(s.Members) == 0 {
 			l.Numbered = max(l.Numbered, s.Number)
 		}

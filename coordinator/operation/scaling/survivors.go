@@ -121,13 +121,13 @@ func (s *search) place(needs []need, ownZone bool) bool {
 		}
 		s.tries++
 		s.reserved[node.Name] = sizes
-		shard.SetMembers(append(before, fleet.ShardMember{Node: node.Name}))
+		shard.Members = append(before, fleet.ShardMember{Node: node.Name})
 		s.found.Replicas = append(s.found.Replicas, NewReplica{Shard: shard.Number, Node: node.Name})
 		if s.place(needs[1:], ownZone) {
 			return true
 		}
 		s.reserved[node.Name] = had
-		shard.SetMembers(before)
+		shard.Members = before
 		s.found.Replicas = s.found.Replicas[:len(s.found.Replicas)-1]
 	}
 	if more := len(unfit) - maxReasons; more > 0 {
@@ -209,7 +209,7 @@ func (v view) placementInput(want fleet.GroupSpec) (*fleet.Layout, []cluster.Nod
 	}
 	for _, r := range v.rebuild.Replicas {
 		if n := slices.IndexFunc(l.Shards, func(s fleet.Shard) bool { return s.Number == r.Shard }); n >= 0 {
-			l.Shards[n].SetMembers(append(l.Shards[n].Members, fleet.ShardMember{Node: r.Node}))
+			l.Shards[n].Members = append(l.Shards[n].Members, fleet.ShardMember{Node: r.Node})
 		}
 	}
 	for i := range nodes {

@@ -1,4 +1,4 @@
-// Package kube runs a Kubernetes cluster with three nodes on one host, for tests. It is not a supported Go API.
+// Package kube runs a Kubernetes cluster with three nodes on one host, for tests.
 //
 // The control plane, and each node with its kubelet, kube-proxy and containerd, run in namespaces and cgroups of their
 // own. The network has no route out. The host's files and kernel settings are read-only, apart from the cluster's

@@ -1,5 +1,5 @@
 // Package modelnode gives a real agent a simulated Redis and Sentinel in real time, so that one process can run
-// hundreds of nodes. It is not a supported Go API.
+// hundreds of nodes.
 package modelnode
 
 import (

@@ -1,4 +1,4 @@
-// Package overlay checks that a directory can hold the writable layers of overlay mounts. It is not a supported Go API.
+// Package overlay checks that a directory can hold the writable layers of overlay mounts.
 package overlay
 
 import (

@@ -55,7 +55,7 @@ func (p Plan) ManualChanges(state fleet.State) (out []ManualChange) {
 
 // drifted returns all drifted settings, including those reported without values.
 func drifted(i fleet.InstanceReport) []fleet.Drifted {
-	all := slices.Clone(i.WithAliases().ManualChanges)
+	all := slices.Clone(i.ManualChanges)
 	if i.Redis == nil {
 		return all
 	}

@@ -16,7 +16,7 @@ func (p *Plan) secureSites(state fleet.State, next fleet.Spec) {
 		switches := rec.Phase == fleet.PhaseServing && cmp.Or(rec.TLS.Stage, fleet.TLSOff) != cmp.Or(g.TLS, fleet.TLSOff) ||
 			len(fleet.OpenOperations(state, g.Name, fleet.OperationTLS)) > 0
 		// The agents of a group that has left a pair keep its site state.
-		secures := g.SecuresSite() || g.Site != nil && rec.Users().Own != fleet.NoOwnUsers ||
+		secures := g.SecuresSite() || g.Site != nil && rec.UserList.Own != fleet.NoOwnUsers ||
 			switches && g.UsesTLS() && state.Site(g.Name) != nil
 		older := slices.IndexFunc(nodes, func(node string) bool {
 			r, reports := state.Reports[node]

@@ -159,7 +159,7 @@ func (u *Upgrade) reads(state fleet.State, g fleet.GroupSpec, master string) boo
 func readsAll(state fleet.State, g fleet.GroupSpec) bool {
 	var writers []fleet.EngineReport
 	for _, node := range g.Nodes {
-		report := state.Reports[node].Report.WithAliases()
+		report := state.Reports[node].Report
 		writers = slices.Concat(writers, report.Engines, report.OtherEngines)
 	}
 	return !slices.ContainsFunc(g.Nodes, func(node string) bool {

@@ -20,7 +20,7 @@ const setsUsers = "applied with ACL SETUSER on all instances or none, and saved"
 
 // users records the changes to a serving group's current users and returns next without them.
 func (p *Plan) users(state fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
-	has := state.Groups[next.Name].Users()
+	has := state.Groups[next.Name].UserList
 	lines := slices.Concat(userLines(has.Users, next.Users), defaultLines(has.Default, next.DefaultRules()),
 		ownLines(has.Own, next.WantsOwnUsers()), closingLines(has.Open, next))
 	due := len(lines) > 0 || state.ChangesUsers(next.Name) || has.Any() && slices.Contains(p.Again, next.Name)
@@ -109,7 +109,7 @@ const OpenDefaultKey = "default_user.open"
 // mayStayOpen reports whether a group's servers have never required a password.
 func mayStayOpen(state fleet.State, old fleet.GroupSpec, group string) bool {
 	if rec, recorded := state.Groups[group]; recorded {
-		return rec.Users().Open == fleet.DefaultOpen
+		return rec.UserList.Open == fleet.DefaultOpen
 	}
 	return old.OpensDefault() && adopting(state, group)
 }

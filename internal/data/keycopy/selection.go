@@ -32,11 +32,6 @@ func (s Selection) skipsName(name string) bool { return s.Pattern != "" && !matc
 // pattern. Count still includes every key.
 func (s *Side) Limit(keys Selection) { s.selection = keys }
 
-// Select selects the keys that match a pattern, in all databases.
-//
-// Deprecated: Use Limit.
-func (s *Side) Select(pattern string) { s.Limit(Selection{Pattern: pattern}) }
-
 // withPrefix returns the keys under their names in the target, which decide their slots.
 func (l loaded) withPrefix(prefix string) loaded {
 	if prefix != "" {

@@ -153,7 +153,7 @@ func recordReportChanges(state *fleet.State, keys fleet.Keys, entries []consul.E
 		node, ours := strings.CutPrefix(e.Key, keys.NewsPrefix())
 		if r, found := state.Reports[node]; ours && found && r.Report.News != 0 && strconv.FormatInt(r.Report.News, 10) == string(e.Value) {
 			r.ChangeIndex = e.Index
-			state.Reports[node] = r.WithAliases()
+			state.Reports[node] = r
 		}
 	}
 }

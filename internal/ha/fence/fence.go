@@ -246,9 +246,6 @@ type Cluster struct {
 	// Promoted is set if the instance became master so recently that a replica may have won an
 	// election just before.
 	Promoted bool
-
-	// Deprecated: The fence compares recorded positions instead of the age of the data files.
-	Unwritten time.Duration `json:"-"`
 }
 
 // RuleNoMajority holds an instance while too few peers respond to determine the master.

@@ -61,7 +61,7 @@ func NewNodes(name string, state fleet.State) Nodes {
 		r := state.Reports[node]
 		n := Node{
 			Name: node, Address: r.Report.Address, Zone: state.ZoneOf(node), Labels: r.Report.Labels,
-			Problem: problemOf(state, node), Engines: append(append([]fleet.EngineReport{}, r.Report.Engines...), r.Report.WithAliases().OtherEngines...),
+			Problem: problemOf(state, node), Engines: append(append([]fleet.EngineReport{}, r.Report.Engines...), r.Report.OtherEngines...),
 			Instances: []Instance{},
 		}
 		n.OK, n.Stale, n.Drained = n.Problem == "", offline(state, node), state.Goals[node].Drained

@@ -97,7 +97,7 @@ func masters(a fleet.Assessment) (out []fleet.Addr) {
 }
 
 func proxyStatus(rec fleet.ProxyRecord, g fleet.ProxyGroup, masters []fleet.Addr) (_ fleet.ProxyStatus, misleads bool) {
-	r := rec.Report.WithAliases()
+	r := rec.Report
 	p := fleet.ProxyStatus{Name: r.Name, State: string(r.State), Local: r.Local,
 		Virtual: r.Virtual, Outside: r.Outside, Version: r.Version, Zone: r.Zone}
 	if host := r.Address; g.Port != 0 { // 0 until the proxy learns the group's port

@@ -57,7 +57,6 @@ func PromoteCluster(is fleet.Site, shards []Case) (Promotion, error) {
 		p.Message = fmt.Sprintf("Nothing is lost. The other site's %d masters are %d bytes ahead; the promotion stops them first "+
 			"and waits for their last writes. %s", len(shards), *p.Behind, restartsText)
 	}
-	p.Says = p.Message
 	return p, CheckSlots(slots)
 }
 
@@ -91,6 +90,5 @@ func DemoteCluster(is fleet.Site, shards []Case) (Demotion, error) {
 	if d.Discards {
 		d.Message = strings.Join(lines, "\n")
 	}
-	d.Says = d.Message
 	return d, nil
 }

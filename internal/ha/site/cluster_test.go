@@ -131,8 +131,5 @@ func TestPromoteClusterNeedsEverySlotOnce(t *testing.T) {
 		if err != nil && (want == "" || !strings.HasPrefix(err.Error(), want)) || err == nil && (want != "" || p.Planned || p.To.Epoch != 3) {
 			t.Errorf("%q: %+v, %v", slots, p, err)
 		}
-		if p.Says != p.Message {
-			t.Errorf("%q: Says = %q, want %q", slots, p.Says, p.Message)
-		}
 	}
 }

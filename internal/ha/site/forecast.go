@@ -27,9 +27,6 @@ type Promotion struct {
 
 	Holds fleet.SiteData `json:"-"`
 	To    fleet.Site     `json:"-"`
-
-	// Deprecated: Use Message.
-	Says string `json:"-"`
 }
 
 // Promote predicts the outcome of a promotion from the site's state and the servers' replies.
@@ -84,7 +81,6 @@ func Promote(is fleet.Site, own, others Servers) (p Promotion, err error) {
 		p.Message += fmt.Sprintf("The reachable servers at the other site are %d bytes ahead. Those writes are lost, as are any later "+
 			"writes on its master.", *p.Behind)
 	}
-	p.Says = p.Message
 	return p, nil
 }
 
@@ -104,7 +100,6 @@ func (p Promotion) Lossy() Promotion {
 			"and waits up to %s: writes not replicated by then are lost.",
 			*p.Behind, p.Node, LastWritesTimeout)
 	}
-	p.Says = p.Message
 	return p
 }
 
@@ -118,9 +113,6 @@ type Demotion struct {
 	Message string `json:"says"`
 
 	To fleet.Site `json:"-"`
-
-	// Deprecated: Use Message.
-	Says string `json:"-"`
 }
 
 // Demote predicts the outcome of a demotion from the site's state and the servers' replies.
@@ -156,6 +148,5 @@ func Demote(is fleet.Site, own, others Servers) (d Demotion, err error) {
 	if d.Discards {
 		d.Message = holds + unknown + "A full sync replaces that data. Each affected server first saves its data as kept-N.rdb in its directory."
 	}
-	d.Says = d.Message
 	return d, nil
 }

@@ -49,9 +49,6 @@ type Step struct {
 	Memory Memory
 	// FromSnapshot makes a start load the snapshot with AOF off, the only way to keep the replication ID.
 	FromSnapshot bool
-
-	// Deprecated: Use Successors.
-	Heirs Servers `json:"-"`
 }
 
 // Case is the input of a decision.
@@ -97,7 +94,6 @@ func (c Case) park(reason string) []Step {
 	}
 	steps := c.step(Yield, Server{}, reason)
 	steps[0].Successors = c.Others.Filter(func(s Server) bool { return s.Mark.State == fleet.SiteClaiming })
-	steps[0].Heirs = steps[0].Successors
 	return steps
 }
 

@@ -237,9 +237,6 @@ func TestForecasts(t *testing.T) {
 		tc.edit(&c)
 		p, errP := Promote(c.Memory.Site, c.Own, c.Others)
 		d, errD := Demote(c.Memory.Site, c.Own, c.Others)
-		if lossy := p.Lossy(); p.Says != p.Message || lossy.Says != lossy.Message || d.Says != d.Message {
-			t.Errorf("%s: Says differs from Message in %+v, %+v or %+v", name, p, lossy, d)
-		}
 		if got := fmt.Sprintf("%d %s %v", p.To.Epoch, p.Message, errP); !strings.Contains(got, tc.promote) || p.Planned != (name == "in sync") {
 			t.Errorf("%s: promote: %s", name, got)
 		}

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Move describes a change of a group's master. Exported results embed it, so its name is part of the Go API.
+// Move describes a change of a group's master.
 type Move struct {
 	Fleet string `json:"fleet"`
 	Group string `json:"group"`

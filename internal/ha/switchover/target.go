@@ -32,15 +32,8 @@ type Target struct {
 	// Unmoved lists the nodes whose adopted servers still run under their original units.
 	Unmoved  []string
 	NoReturn []NoReturn
-	// RestartedForModules is ignored.
-	//
-	// Deprecated: A switchover checks every replica for skipped writes.
-	RestartedForModules []fleet.Addr
 	// Shard is set for a cluster. Servers then lists only that shard's servers.
 	Shard Shard
-
-	// Deprecated: Use Crash.
-	Kind DrillKind `json:"-"`
 }
 
 // NoReturn is a node to which the master could not return once it has moved away.

@@ -192,7 +192,7 @@ func ofCluster(answers []answer[nodesconf.View]) (all []Shard, _ error) {
 
 // Of returns the group's servers that the goals assign to run.
 func Of(state fleet.State, group, password string) Servers {
-	s := Servers{Password: password, Cluster: state.Cluster(group) != nil, Own: state.Groups[group].Users().Own}
+	s := Servers{Password: password, Cluster: state.Cluster(group) != nil, Own: state.Groups[group].UserList.Own}
 	for _, node := range slices.Sorted(maps.Keys(state.Goals)) {
 		for _, g := range state.Goals[node].Instances {
 			if g.Group == group && g.Kind == fleet.KindRedis && g.Assigned == fleet.Running {

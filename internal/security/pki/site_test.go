@@ -23,9 +23,7 @@ func TestWhomASiteAccepts(t *testing.T) {
 		t.Helper()
 		got := "accepted"
 		if why := home.issuer().Trust().validateSite(peer.machine(at).Leaf, now); why != nil {
-			if got = why.Message; why.Says != got {
-				t.Errorf("Says = %q, want %q", why.Says, got)
-			}
+			got = why.Message
 		}
 		if !strings.Contains(got, text) {
 			t.Errorf("want %q, got %q", text, got)

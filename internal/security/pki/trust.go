@@ -126,17 +126,13 @@ type Refusal struct {
 	Reason Reason
 	// Message completes a sentence that begins "the certificate".
 	Message string
-
-	// Deprecated: Use Message.
-	Says string `json:"-"`
 }
 
 // Error returns the full sentence.
 func (r *Refusal) Error() string { return "the certificate " + r.Message }
 
 func refuse(why Reason, format string, a ...any) *Refusal {
-	message := fmt.Sprintf(format, a...)
-	return &Refusal{Reason: why, Message: message, Says: message}
+	return &Refusal{Reason: why, Message: fmt.Sprintf(format, a...)}
 }
 
 // Validate returns why the group's instances would reject c for use, or nil if they accept it. The

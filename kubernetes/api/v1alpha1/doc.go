@@ -1,7 +1,5 @@
 // Package v1alpha1 defines the RedisGroup resource. Its comments are the source of the CRD in the chart.
 //
-// It is not a supported Go API.
-//
 // +kubebuilder:object:generate=true
 // +groupName=redfleet.io
 package v1alpha1

@@ -1,7 +1,5 @@
 // Package cmdutil turns the methods of admin.Client into commands and API handlers, and holds the flags, prompts and
 // output formats that all commands share.
-//
-// It is not a supported Go API.
 package cmdutil
 
 import (

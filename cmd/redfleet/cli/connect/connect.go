@@ -1,6 +1,4 @@
 // Package connect defines the commands that connect people and applications to a group.
-//
-// It is not a supported Go API.
 package connect
 
 import (

@@ -1,7 +1,5 @@
 // Package daemon defines the commands that systemd runs: the agent, coordinator and proxy, and the hooks of the Redis
 // units. It also defines run, their counterpart in a container.
-//
-// It is not a supported Go API.
 package daemon
 
 import (

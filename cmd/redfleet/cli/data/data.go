@@ -1,6 +1,4 @@
 // Package data defines the commands that back up, restore, import and adopt data, and that recover Consul's records.
-//
-// It is not a supported Go API.
 package data
 
 import (

@@ -1,6 +1,4 @@
 // Package inspect defines the commands that show the state and history of a fleet.
-//
-// It is not a supported Go API.
 package inspect
 
 import (

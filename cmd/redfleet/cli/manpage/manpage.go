@@ -2,8 +2,6 @@
 //
 // It replaces cobra's generator, which parses help texts as Markdown and so drops line breaks and
 // text in <angle brackets>.
-//
-// It is not a supported Go API.
 package manpage
 
 import (

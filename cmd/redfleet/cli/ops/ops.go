@@ -1,6 +1,4 @@
 // Package ops defines the commands that operate running groups, clusters, nodes and sites.
-//
-// It is not a supported Go API.
 package ops
 
 import (

@@ -1,6 +1,4 @@
 // Package security defines the commands for passwords, users, certificates, keys and roles.
-//
-// It is not a supported Go API.
 package security
 
 import (

@@ -1,6 +1,4 @@
 // Package setup defines the commands that create a fleet, add hosts to it and remove it, and the local lab.
-//
-// It is not a supported Go API.
 package setup
 
 import (

@@ -1,6 +1,4 @@
 // Package spec defines the commands that validate, apply and roll back specs, and that remove groups.
-//
-// It is not a supported Go API.
 package spec
 
 import (

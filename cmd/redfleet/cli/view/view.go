@@ -1,7 +1,5 @@
 // Package view renders group status, checks and events as human-readable tables. The output depends
 // only on the input, and the caller decides whether to use color.
-//
-// It is not a supported Go API.
 package view
 
 import (

@@ -1,8 +1,6 @@
 // Package spare decides when a dead node is replaced, by a spare or else by the other nodes of its clusters. The result
 // is what `redfleet node remove` submits: a spec and its operations. It performs no I/O; package coordinator keeps the
 // time and writes the result.
-//
-// It is not a supported Go API.
 package spare
 
 import (

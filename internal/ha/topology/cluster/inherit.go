@@ -38,7 +38,7 @@ func PlaceOver(groupID string, g fleet.GroupSpec, machines []Node, shards []flee
 		if n := i - len(shards); n >= 0 {
 			s.Begins = fleet.SlotsOf(rest[n*len(rest)/empty : (n+1)*len(rest)/empty]...)
 		}
-		s.SetMembers(staying(*s))
+		s.Members = staying(*s)
 		s.Probe = probeTag(g.Name, s.Begins)
 	}
 	return l, nil

@@ -24,9 +24,6 @@ type Node struct {
 	Taken []int
 	// Masters and Down list the ports of the node's current masters and failed instances.
 	Masters, Down []int
-
-	// Deprecated: Use MaxInstances.
-	Room int `json:"-"`
 }
 
 // Place places a new cluster and divides the slots evenly. machines must be in spec order.
@@ -184,10 +181,10 @@ func shift(s *fleet.Shard, member fleet.ShardMember, node string) {
 	if there := on(s.Members, node); there >= 0 {
 		s.Members[there].Leaves = false
 	} else {
-		s.SetMembers(append(s.Members, fleet.ShardMember{Node: node}))
+		s.Members = append(s.Members, fleet.ShardMember{Node: node})
 	}
 	if at := slices.Index(s.Members, member); member.ID == "" {
-		s.SetMembers(slices.Delete(s.Members, at, at+1))
+		s.Members = slices.Delete(s.Members, at, at+1)
 	} else {
 		s.Members[at].Leaves = true
 	}
@@ -211,7 +208,7 @@ func (p *placing) fill() {
 			}
 			free := slices.DeleteFunc(slices.Clone(p.nodes), func(m Node) bool { return on(s.Members, m.Name) >= 0 })
 			best := slices.MinFunc(free, func(a, b Node) int { return slices.Compare(p.rank(*s, a), p.rank(*s, b)) })
-			s.SetMembers(append(s.Members, fleet.ShardMember{Node: best.Name}))
+			s.Members = append(s.Members, fleet.ShardMember{Node: best.Name})
 		}
 	}
 }

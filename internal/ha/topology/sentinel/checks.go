@@ -145,7 +145,7 @@ func checkReplicas(g health.Group, f *health.Finding) {
 		for _, x := range r.Replicas {
 			switch {
 			case health.At(g.Servers, x.Addr) != nil:
-			case x.WithAliases().ReportsMaster:
+			case x.ReportsMaster:
 				f.Fail(who, "lists a server outside the group,", x.Addr.String()+", which is a master: Sentinel could demote and wipe it, or "+
 					"promote it; change that server's password or address")
 			default:

@@ -1,6 +1,4 @@
 // Package viewtest renders the tables that only tests print.
-//
-// It is not a supported Go API.
 package viewtest
 
 import (
