@@ -68,7 +68,7 @@ func (d direct) watch(ctx context.Context, first State, show func(State) error) 
 
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	now := first.World
+	now := first.Records
 	for {
 		if err := show(newState(first.Name, now)); err != nil {
 			return err
@@ -188,14 +188,14 @@ func (d delegated) load(ctx context.Context, readAll func() (fleet.State, error)
 	for i, group := range d.groups {
 		s, err := records.LoadGroupState(ctx, d.s.client, d.s.name, group, time.Now())
 		if i == 0 || err != nil {
-			if all = s.World; err != nil {
+			if all = s.State; err != nil {
 				return all, err
 			}
 			continue
 		}
-		maps.Copy(all.Requests, s.World.Requests)
-		if all.Spec != nil && s.World.Spec != nil {
-			all.Spec.Spec.Groups = append(all.Spec.Spec.Groups, s.World.Spec.Spec.Groups...)
+		maps.Copy(all.Operations, s.State.Operations)
+		if all.Spec != nil && s.State.Spec != nil {
+			all.Spec.Spec.Groups = append(all.Spec.Spec.Groups, s.State.Spec.Spec.Groups...)
 		}
 	}
 	return all, nil
@@ -327,7 +327,7 @@ func (s submission) findOperation(ctx context.Context) (fleet.Receipt, error) {
 		if err != nil {
 			return fleet.Receipt{}, err
 		}
-		for _, op := range state.Requests {
+		for _, op := range state.Operations {
 			if op.Ask == s.id {
 				return fleet.Receipt{Request: op.ID}, nil
 			}
@@ -342,5 +342,5 @@ func (s submission) load(ctx context.Context) (fleet.State, error) {
 		return records.LoadState(ctx, s.client, s.name, time.Now(), false)
 	}
 	state, err := records.LoadGroupState(ctx, s.client, s.name, s.inbox.Group, time.Now())
-	return state.World, err
+	return state.State, err
 }

@@ -17,14 +17,14 @@ func TestSharing(t *testing.T) {
 	rec := adopt.Record(nil, "shop", adopt.All(state, adopt.Ask{Fleet: "shop"}).Groups[0], "sealed")
 	state.Spec, state.Reports["n2"].Report.Foreign[1].Sentinel.Clients = &rec, []string{"192.0.2.50"}
 	op := fleet.Operation{ID: "a", Kind: fleet.OperationUnshare, Groups: []string{"mymaster"}, Phase: adoption.Joining}
-	state.Requests = map[string]fleet.Operation{"a": op}
+	state.Operations = map[string]fleet.Operation{"a": op}
 	for group, want := range map[string]string{"": "are not all running yet", "mymastr": `"mymaster"`} {
 		if _, err := sharedSentinels("shop", state, group); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", group, err, want)
 		}
 	}
 	op.Phase = adoption.Sharing
-	state.Requests["a"] = op
+	state.Operations["a"] = op
 	l, err := sharedSentinels("shop", state, "mymaster")
 	if err != nil || len(l.Groups) != 1 || l.Groups[0].Own[2] != adopttest.Addr("3", 26380) || len(l.Clients) != 1 {
 		t.Errorf("%+v, %v", l, err)

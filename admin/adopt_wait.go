@@ -61,7 +61,7 @@ func (a *adopter) await(ctx context.Context, asked []fleet.Operation) error {
 // currentAdoption returns the current state of asked or its follow-up. settled is true if the coordinator has
 // nothing left to do.
 func currentAdoption(state fleet.State, asked fleet.Operation) (op fleet.Operation, settled bool) {
-	op, kept := state.Requests[asked.ID]
+	op, kept := state.Operations[asked.ID]
 	if !kept { // older completed operations are pruned
 		op = asked
 		op.Phase, op.Waits = fleet.OperationDone, ""

@@ -177,7 +177,7 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 	}
 	engines := a.where.Engines()
 	key := func() (secret.Key, error) { return a.s.sealingKey(ctx, now) }
-	planner := Planner{Judge: engines.Validate, Usual: engines.Defaults, Key: key, Files: a.where.Files,
+	planner := Planner{Validator: engines.Validate, Usual: engines.Defaults, Key: key, Files: a.where.Files,
 		InUse: a.modulesInUse(ctx, engines), Restored: a.restored}
 	if p.Plan, err = planner.Plan(ctx, next, now, a.asked); err != nil {
 		return p, err

@@ -131,7 +131,7 @@ func (a *applier) execute(ctx context.Context, p specPlan) (*ApplyResult, error)
 			return nil, err
 		}
 		a.s.auditPlan(p.saved)
-		operations = Requests(p.Plan, a.asked, a.s.newOperation)
+		operations = Operations(p.Plan, a.asked, a.s.newOperation)
 		if err := a.submitSpec(ctx, p.record, operations); err != nil {
 			return nil, err
 		}

@@ -28,7 +28,7 @@ type auditEntry struct {
 }
 
 func (c Caller) auditEntry(command string) fleet.Audit {
-	a := fleet.Audit{Verb: command, Args: Abbreviate(c.Args), Who: c.Name, From: c.From, Via: c.Via}
+	a := fleet.Audit{Name: command, Args: Abbreviate(c.Args), Who: c.Name, From: c.From, Via: c.Via}
 	if c.Remote != nil {
 		a.Accessor, a.Witness = c.Remote.Holder.Accessor, c.Remote.Coordinator
 	} else if c.SudoUser != "" {
@@ -138,7 +138,7 @@ func (s *Session) attest(ctx context.Context, a fleet.Audit, id string, op fleet
 
 func describesEntry(event consul.Entry, a fleet.Audit) bool {
 	e, err := records.Decode[fleet.Event](event.Key, event.Value)
-	return err == nil && e.Audit != nil && e.Audit.Witness == "" && e.Audit.Accessor == a.Accessor && e.Audit.Verb == a.Verb && slices.Equal(e.Audit.Operations, a.Operations)
+	return err == nil && e.Audit != nil && e.Audit.Witness == "" && e.Audit.Accessor == a.Accessor && e.Audit.Name == a.Name && slices.Equal(e.Audit.Operations, a.Operations)
 }
 
 // maxListed and maxListedLength keep an entry short.

@@ -51,7 +51,7 @@ func (c *Client) BackupLog(ctx context.Context, r BackupLogRequest, ui UI) (err 
 	schedule := backups.New(backups.Options{Fleet: g.Name, Config: specfile.BackupConfig{S3Role: role, SpoolDir: r.Spool},
 		Log: r.Log, Wake: func() {}, Running: &running})
 	for loaded, shown := time.Now(), ""; ; {
-		servers, secure := g.Servers, g.Record.TLS.Certified() && g.World.TLSMode(group).Secure()
+		servers, secure := g.Servers, g.Record.TLS.Certified() && g.Records.TLSMode(group).Secure()
 		g.Spec.Backup = fleet.BackupSpec{To: r.To, Log: true, Every: math.MaxInt64 / 2, Keep: math.MaxInt, Prove: fleet.VerifyNever}
 		schedule.Update(ctx, map[string]backups.Group{group: {Spec: g.Spec, Record: g.Record, FleetID: r.Environment.fleetID(g.State), Key: g.Key,
 			Servers: func() (shards.Servers, error) { return servers, nil }, Secure: secure}})

@@ -53,7 +53,7 @@ func (e StoreEnvironment) usesS3Role() (bool, error) {
 
 // fleetID returns the ID that marks the fleet's backups.
 func (e StoreEnvironment) fleetID(state State) string {
-	return cmp.Or(e.FleetID, cmp.Or(state.World.Control, &fleet.Control{}).FleetID)
+	return cmp.Or(e.FleetID, cmp.Or(state.Records.Control, &fleet.Control{}).FleetID)
 }
 
 // BackupLocation locates a group's backups for the commands that read them. With From, they do not need Consul.
@@ -138,10 +138,10 @@ func (s *Session) backupKey(ctx context.Context, files []string) (secret.Key, er
 // backupSpec returns the group's backup settings.
 func (s *Session) backupSpec(ctx context.Context, group string) (fleet.BackupSpec, error) {
 	state, err := s.LoadGroup(ctx, group)
-	if err != nil || state.World.Spec == nil {
+	if err != nil || state.Records.Spec == nil {
 		return fleet.BackupSpec{}, err
 	}
-	g, _ := state.World.Spec.Spec.Group(group)
+	g, _ := state.Records.Spec.Spec.Group(group)
 	return g.Backup, nil
 }
 

@@ -50,7 +50,7 @@ func TestApplyASpecInMemory(t *testing.T) {
 		t.Errorf("status: %+v, %v", status, err)
 	}
 	log, err := s.admin().Audit(t.Context(), AuditRequest{Group: "main"}, ui)
-	if err != nil || len(log.Entries) != 1 || log.Entries[0].Verb != "apply" || log.Entries[0].Who != "ann" {
+	if err != nil || len(log.Entries) != 1 || log.Entries[0].Name != "apply" || log.Entries[0].Who != "ann" {
 		t.Errorf("audit log: %+v, %v", log, err)
 	}
 

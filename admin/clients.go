@@ -143,7 +143,7 @@ func (s *Session) listThroughAgents(ctx context.Context, g LiveGroup, samples []
 		m := &missing[i]
 		m.Server, m.Problem = g.Servers.Addrs[i], failure.Error()
 		for _, member := range members[g.Record.Name] {
-			if agent := g.World.Reports[member.Node]; member.Addr == m.Server && agent.Alive {
+			if agent := g.Records.Reports[member.Node]; member.Addr == m.Server && agent.Alive {
 				all.Go(func() {
 					var err error
 					samples[i], err = usage.FetchConnections(ctx, s.dialer, agent.Report, m.Server, g.Servers.Password)
@@ -173,14 +173,14 @@ func proxiesToSample(state State, group string) (proxies []sampledProxy) {
 			continue
 		case status.State == string(fleet.ProxyGone):
 			p.whySilent = "it is offline; if it was removed, run: redfleet proxy forget " + p.name
-		case !state.World.Proxies[p.name].Report.KnowsSamples:
+		case !state.Records.Proxies[p.name].Report.KnowsSamples:
 			p.whySilent = "it is too old to report its clients; upgrade redfleet on its host"
 		default:
 			p.awaited, p.whySilent = true, "it did not answer; check that it runs and can reach the servers: redfleet status "+group
 		}
 		proxies = append(proxies, p)
 	}
-	return withFormerAddresses(proxies, state.World, group)
+	return withFormerAddresses(proxies, state.Records, group)
 }
 
 // withFormerAddresses adds the addresses that the group has inherited, whose clients each proxy reports separately.

@@ -18,7 +18,7 @@ import (
 )
 
 func TestProxiesToSample(t *testing.T) {
-	state := State{Groups: []fleet.Assessment{{Name: "main"}}, World: fleet.State{Proxies: map[string]fleet.ProxyRecord{}}}
+	state := State{Groups: []fleet.Assessment{{Name: "main"}}, Records: fleet.State{Proxies: map[string]fleet.ProxyRecord{}}}
 	for name, edit := range map[string]func(*fleet.ProxyRecord){
 		"current": func(*fleet.ProxyRecord) {},
 		"gone":    func(p *fleet.ProxyRecord) { p.Alive = false },
@@ -30,7 +30,7 @@ func TestProxiesToSample(t *testing.T) {
 		p := fleet.ProxyRecord{Alive: true, Report: fleet.ProxyReport{Name: name, State: fleet.ProxyServing, KnowsSamples: true,
 			Groups: []fleet.ProxyGroup{{Group: "main", State: fleet.RouteActive}}}}
 		edit(&p)
-		state.World.Proxies[name] = p
+		state.Records.Proxies[name] = p
 	}
 	var got []string
 	for _, p := range proxiesToSample(state, "main") {

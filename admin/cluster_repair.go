@@ -39,9 +39,9 @@ func (r ClusterRepairRequest) chooses() bool {
 type RepairResult struct {
 	Fleet string `json:"fleet"`
 	Group string `json:"group"`
-	// Mended and Left list the repaired and the remaining problems.
-	Mended []repair.Finding `json:"mended"`
-	Left   []repair.Finding `json:"left"`
+	// Repaired and Left list the repaired and the remaining problems.
+	Repaired []repair.Finding `json:"mended"`
+	Left     []repair.Finding `json:"left"`
 	// Operation is the operation ID with `--wait=false`. The two lists are then empty.
 	Operation string `json:"operation,omitempty"`
 	// Checked is true if the coordinator examined the cluster to the end.
@@ -62,14 +62,14 @@ func (c *Client) ClusterRepair(ctx context.Context, r ClusterRepairRequest, ui U
 	if err = cmp.Or(err, state.CheckGroup(r.Group)); err != nil {
 		return nil, err
 	}
-	if state.World.Groups[r.Group].Cluster == nil {
+	if state.Records.Groups[r.Group].Cluster == nil {
 		return nil, Usagef("group %s is not a cluster, or has not been created yet; see: redfleet status %[1]s", r.Group)
 	}
-	choice, chosen, err := r.choice(state.World, r.Group)
+	choice, chosen, err := r.choice(state.Records, r.Group)
 	if err != nil {
 		return nil, err
 	}
-	report := &RepairResult{Fleet: state.Name, Group: r.Group, Mended: []repair.Finding{}, Left: []repair.Finding{}}
+	report := &RepairResult{Fleet: state.Name, Group: r.Group, Repaired: []repair.Finding{}, Left: []repair.Finding{}}
 	if err = s.runRepair(ctx, state, report, fleet.RepairChoice{}, r.Waiting); err == nil && len(chosen) > 0 && len(report.Left) > 0 {
 		if err = s.confirmRepair(ctx, r.Yes, report, chosen); err == nil {
 			err = s.runRepair(ctx, state, report, choice, r.Waiting)
@@ -94,7 +94,7 @@ func (s *Session) runRepair(ctx context.Context, state State, report *RepairResu
 		return err
 	}
 	result := repair.ResultOf(op)
-	report.Mended = append(report.Mended, result.Mended...)
+	report.Repaired = append(report.Repaired, result.Repaired...)
 	report.Left = append([]repair.Finding{}, result.Left...)
 	if result.Error != "" {
 		return fmt.Errorf("the repair did not complete and is safe to retry: %s", result.Error)

@@ -150,7 +150,7 @@ func (c *comparing) compareShards(ctx context.Context, rate int) error {
 
 // findShards returns the masters with their replicas, and waits for a failover to end.
 func (c *comparing) findShards(ctx context.Context) ([]shards.Shard, error) {
-	if c.g.World.Site(c.Group).Dormant() {
+	if c.g.Records.Site(c.Group).Dormant() {
 		return c.standbyShards(), ctx.Err()
 	}
 	for end, told := time.Now().Add(masterWait), false; ; told = true {
@@ -185,12 +185,12 @@ func (c *comparing) standbyShards() (found []shards.Shard) {
 
 // server returns the node of the server at addr, and its report if it is running.
 func (c *comparing) server(addr fleet.Addr) (node string, _ *fleet.RedisReport) {
-	for node, goal := range c.g.World.Goals {
+	for node, goal := range c.g.Records.Goals {
 		for _, g := range goal.Instances {
 			if g.Addr != addr || g.Group != c.Group {
 				continue
 			}
-			r := c.g.World.Reports[node]
+			r := c.g.Records.Reports[node]
 			if in := r.Report.Instance(g.ID); r.Alive && in != nil {
 				return node, in.Redis
 			}
@@ -217,7 +217,7 @@ func (c *comparing) countKeys(ctx context.Context, found []shards.Shard) int64 {
 
 func (c *comparing) compareShard(ctx context.Context, sh shards.Shard, rate int) error {
 	keys, began := c.Keys, time.Now()
-	options := keycopy.ReplicaOptions{Rate: rate, Standby: c.g.World.Site(c.Group).Dormant(), Progress: func(n int64) {
+	options := keycopy.ReplicaOptions{Rate: rate, Standby: c.g.Records.Site(c.Group).Dormant(), Progress: func(n int64) {
 		if keys = c.Keys + n; time.Since(c.shown) >= compareProgress {
 			c.shown = time.Now()
 			c.s.progressf("compared %s", keycopy.Pace(keys, max(c.total, keys), c.spent+time.Since(began)))

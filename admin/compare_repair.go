@@ -34,7 +34,7 @@ func (s *Session) repairReplicas(ctx context.Context, c *Comparison, yes bool) e
 			continue
 		}
 		differing, names = append(differing, r), append(names, r.Name())
-		if why := kinds.ResyncRefusal(state.World, request(r)); why != "" && !slices.Contains(refused, why) {
+		if why := kinds.ResyncRefusal(state.Records, request(r)); why != "" && !slices.Contains(refused, why) {
 			refused = append(refused, why)
 		}
 	}

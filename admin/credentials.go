@@ -99,7 +99,7 @@ func (s *Session) explainNoSecret(ctx context.Context, group string) error {
 	if err != nil {
 		return err
 	}
-	if halt := fleetstatus.WhyHalted(state.World); state.World.Control == nil && halt != "" {
+	if halt := fleetstatus.WhyHalted(state.Records); state.Records.Control == nil && halt != "" {
 		return errors.New(halt)
 	}
 	if err := state.CheckGroup(group); err != nil {
@@ -138,7 +138,7 @@ func (c *Client) UserList(ctx context.Context, r UserListRequest, ui UI) (_ *Use
 	if err != nil {
 		return nil, err
 	}
-	spec, err := specOf(state.Name, state.World)
+	spec, err := specOf(state.Name, state.Records)
 	if err != nil {
 		return nil, err
 	}
@@ -146,10 +146,10 @@ func (c *Client) UserList(ctx context.Context, r UserListRequest, ui UI) (_ *Use
 	for _, g := range spec.Groups {
 		if rules := g.DefaultRules(); rules != nil && (r.Group == "" || r.Group == g.Name) {
 			list.Users = append(list.Users, User{g.Name, "default", "password", append([]string{"~*", "&*"}, rules...),
-				state.World.Groups[g.Name].TwoPasswords})
+				state.Records.Groups[g.Name].TwoPasswords})
 		}
 		for _, u := range g.Users {
-			user := User{g.Name, u.Name, "password", u.Rules(), slices.Contains(state.World.Groups[g.Name].UserList.Rotating, u.Name)}
+			user := User{g.Name, u.Name, "password", u.Rules(), slices.Contains(state.Records.Groups[g.Name].UserList.Rotating, u.Name)}
 			if u.Certificate {
 				user.Login = "certificate"
 			}

@@ -59,7 +59,7 @@ func (c *Client) Drill(ctx context.Context, r DrillRequest, ui UI) (_ *DrillResu
 	}
 	s.AuditGroup(r.Group)
 	o := rehearsal.Options{Client: s.client, Fleet: s.name, Group: r.Group, Kind: r.Kind, Timeout: r.Timeout, Force: r.Force,
-		Cut: r.Partition, Via: strings.Fields(r.Via), Who: s.caller.Name, Effects: effect.New(nil), Tell: s.progressf}
+		Cut: r.Partition, Via: strings.Fields(r.Via), Who: s.caller.Name, Effects: effect.New(nil), Progress: s.progressf}
 	o.Extend, o.Proxies = s.usesDefault("timeout"), proxies
 	if o.Key, err = s.target.FleetKey(ctx); err != nil {
 		return nil, err
@@ -117,7 +117,7 @@ func (r DrillRequest) proxies() ([]fleet.Addr, error) {
 
 // shard requires a shard for a cluster and rejects it otherwise.
 func (r DrillRequest) shard(state State) (int, error) {
-	switch l := state.World.Groups[r.Group].Cluster; {
+	switch l := state.Records.Groups[r.Group].Cluster; {
 	case r.Shard != nil && l != nil:
 		return *r.Shard, checkShardExists(l, r.Group, "shard", *r.Shard)
 	case l != nil:

@@ -33,7 +33,7 @@ func injectInLab(dir string, o rehearsal.Options, node string, addr fleet.Addr) 
 		}
 		pid, err := machine.Kill(ctx, cfg, g, o.Effects)
 		if err == nil {
-			o.Tell("killed %s on %s (pid %d)", g.ID, node, pid)
+			o.Progress("killed %s on %s (pid %d)", g.ID, node, pid)
 		}
 		return err
 	}, nil

@@ -181,7 +181,7 @@ func (e *editor) put(ctx context.Context, rec fleet.SpecRecord, along ...consul.
 	if err != nil {
 		return err
 	}
-	if err := revisions.Record(ctx, e.s.client, e.stored.Record.Spec, revisions.Revision{At: time.Now(), By: e.s.caller.Name, Verb: e.action, Spec: rec.Spec}, index); err != nil {
+	if err := revisions.Record(ctx, e.s.client, e.stored.Record.Spec, revisions.Revision{At: time.Now(), By: e.s.caller.Name, Command: e.action, Spec: rec.Spec}, index); err != nil {
 		renew := ""
 		if errors.Is(err, consul.ErrDenied) {
 			renew = "; `redfleet init --consul ADDRESS` shows how to update the policies"

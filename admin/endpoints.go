@@ -34,7 +34,7 @@ const (
 
 // endpoints lists the ways to reach a group, the most convenient first.
 func endpoints(state State, g fleet.GroupSpec, a fleet.Assessment) []Endpoint {
-	mode := state.World.TLSMode(g.Name)
+	mode := state.Records.TLSMode(g.Name)
 	virtual := Endpoint{Via: "virtual", TLS: mode.Secure(),
 		Note: "The proxies share this address. It follows the master, and survives the loss of a proxy."}
 	proxy := Endpoint{Via: "proxy", TLS: mode.Secure(),
@@ -47,7 +47,7 @@ func endpoints(state State, g fleet.GroupSpec, a fleet.Assessment) []Endpoint {
 		Note: "This address follows the master, but works only on hosts that run a local proxy."}
 	proxies, onKubernetes := runningProxies(a), false
 	for _, p := range proxies {
-		report := state.World.Proxies[p.Name].Report
+		report := state.Records.Proxies[p.Name].Report
 		needsCertificate := mode.Secure() && !report.OptionalClientCerts
 		add := func(e *Endpoint, host string) { e.add(host, p.Address.Port, p.ReadAddress.Port, needsCertificate) }
 		if p.Local {
@@ -58,7 +58,7 @@ func endpoints(state State, g fleet.GroupSpec, a fleet.Assessment) []Endpoint {
 		name := report.Hostname
 		onKubernetes = onKubernetes || strings.HasSuffix(name, ".svc") // a Service, even if it has one proxy
 		if onKubernetes || slices.ContainsFunc(proxies, func(o fleet.ProxyStatus) bool {
-			return o.Name != p.Name && state.World.Proxies[o.Name].Report.Hostname == name
+			return o.Name != p.Name && state.Records.Proxies[o.Name].Report.Hostname == name
 		}) {
 			add(&virtual, printableHost(name))
 		}

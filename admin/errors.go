@@ -158,7 +158,7 @@ type roleError struct {
 }
 
 // MissingRole returns the error for a token that may not run v in group. denied is Consul's own error, if any.
-func MissingRole(h rbac.Holder, name string, v rbac.Verb, group string, denied error) error {
+func MissingRole(h rbac.Holder, name string, v rbac.Command, group string, denied error) error {
 	if !v.OfGroup {
 		group = ""
 	}

@@ -89,7 +89,7 @@ func (c *Client) Failover(ctx context.Context, r FailoverRequest, ui UI) (_ *Fai
 	if err != nil {
 		return nil, err
 	}
-	s.warnOfEngineBugs(f.state.World, r.Group)
+	s.warnOfEngineBugs(f.state.Records, r.Group)
 	switchGroup := f.switchWithKey
 	switch {
 	case r.Release:
@@ -134,7 +134,7 @@ func (f *failoverRun) switchWithKey(ctx context.Context) (*FailoverResult, error
 	// A token that may submit operations for the group needs neither key nor secret.
 	if noKey != nil || errors.Is(err, consul.ErrDenied) {
 		if own, err := records.LoadGroupState(ctx, f.s.client, f.s.name, f.Group, time.Now()); err == nil {
-			f.state = newState(f.s.name, own.World)
+			f.state = newState(f.s.name, own.State)
 			return f.switchWithoutKey(ctx)
 		}
 	}
@@ -170,7 +170,7 @@ func (f *failoverRun) switchWithKey(ctx context.Context) (*FailoverResult, error
 func (f *failoverRun) switchWithoutKey(ctx context.Context) (*FailoverResult, error) {
 	f.state = f.state.only(f.Group)
 	a := f.state.Groups[0]
-	a.Master = cmp.Or(a.Master, assess.ForSwitchover(f.state.World, f.Group).Master)
+	a.Master = cmp.Or(a.Master, assess.ForSwitchover(f.state.Records, f.Group).Master)
 	if a.Master == nil {
 		return nil, fmt.Errorf("%w: group %q has no known master: %s", switchover.ErrRefused, f.Group, a.Reason)
 	}
@@ -226,7 +226,7 @@ func (f *failoverRun) awaitSyncs(ctx context.Context, result *decide.Result, tim
 }
 
 func (f *failoverRun) extended(state State, group string, timeout time.Duration) bool {
-	return timeout > 0 && f.s.usesDefault("timeout") && state.World.AdvancedWithin(timeout, group)
+	return timeout > 0 && f.s.usesDefault("timeout") && state.Records.AdvancedWithin(timeout, group)
 }
 
 func (f *failoverRun) submitOnly(ctx context.Context, op fleet.Operation) (*FailoverResult, error) {
@@ -239,8 +239,8 @@ func (f *failoverRun) submitOnly(ctx context.Context, op fleet.Operation) (*Fail
 
 // unchanged reports that the master need not move, or fails if the group is unhealthy.
 func (f *failoverRun) unchanged(master string) (*FailoverResult, error) {
-	for _, c := range fleetstatus.New(f.state.World, f.state.Groups).Failed() {
-		if !slices.Contains(switchover.Tolerated(f.state.World, f.Group, f.Force), c.Name) {
+	for _, c := range fleetstatus.New(f.state.Records, f.state.Groups).Failed() {
+		if !slices.Contains(switchover.Tolerated(f.state.Records, f.Group, f.Force), c.Name) {
 			return nil, fmt.Errorf("%w: group %q is not healthy:\n  %s: %s; expected: %s",
 				switchover.ErrRefused, f.Group, c.Name, c.Seen, c.Want)
 		}
@@ -256,13 +256,13 @@ func (f *failoverRun) checkTarget() error {
 		return nil
 	}
 	var nodes []string
-	for _, i := range decide.Instances(f.state.World, f.Group, fleet.KindRedis) {
+	for _, i := range decide.Instances(f.state.Records, f.Group, fleet.KindRedis) {
 		nodes = append(nodes, i.Node)
 	}
 	if len(nodes) > 0 && !slices.Contains(nodes, f.To) {
 		return Usagef("--to %s: group %s has no server on that node; its servers are on %s", f.To, f.Group, strings.Join(nodes, ", "))
 	}
-	if why := decide.WhyNotTarget(f.state.World, assess.ForSwitchover(f.state.World, f.Group), f.To); why != "" {
+	if why := decide.WhyNotTarget(f.state.Records, assess.ForSwitchover(f.state.Records, f.Group), f.To); why != "" {
 		return fmt.Errorf("%w: %s", switchover.ErrRefused, why)
 	}
 	return nil

@@ -11,7 +11,7 @@ import (
 
 // release has the coordinator end an operator's choice of the master.
 func (f *failoverRun) release(ctx context.Context) (*FailoverResult, error) {
-	a := assess.Group(f.state.World, f.Group)
+	a := assess.Group(f.state.Records, f.Group)
 	if a.Preference == nil {
 		return nil, Usagef("--release: group %s has no preferred_master in its spec, so there is nothing to release", f.Group)
 	}
@@ -39,7 +39,7 @@ func (f *failoverRun) release(ctx context.Context) (*FailoverResult, error) {
 // applyPreference completes a successful switchover in a group with preferred_master. If the master was already on the
 // --to node, no operation has told the coordinator of that choice yet.
 func (f *failoverRun) applyPreference(ctx context.Context, result *decide.Result) error {
-	p := assess.Group(f.state.World, f.Group).Preference
+	p := assess.Group(f.state.Records, f.Group).Preference
 	if p == nil {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (f *failoverRun) noteReturn(ctx context.Context, result *decide.Result) {
 	if err != nil { // the command has succeeded, and status shows the same
 		return
 	}
-	if p := assess.Group(state.World, f.Group).Preference; p != nil && p.Away {
+	if p := assess.Group(state.Records, f.Group).Preference; p != nil && p.Away {
 		result.Notes = append(result.Notes, p.Summary)
 	}
 }

@@ -39,14 +39,14 @@ const reportDelay = 2 * time.Second
 // switchShards runs failover for a cluster, which requires a coordinator.
 func (f *failoverRun) switchShards(ctx context.Context) (*FailoverResult, error) {
 	state := f.state
-	if why := state.World.Dormant(f.Group); why != "" {
+	if why := state.Records.Dormant(f.Group); why != "" {
 		return nil, fmt.Errorf("%w: %s", switchover.ErrRefused, why)
 	}
-	c := shardfailover.ClusterOf(state.World, f.Group)
+	c := shardfailover.ClusterOf(state.Records, f.Group)
 	if len(c.Shards) == 0 {
 		return nil, fmt.Errorf("%w: the cluster is not serving yet; see: redfleet status %s", switchover.ErrRefused, f.Group)
 	}
-	op, err := f.shardRequest(state.World.Groups[f.Group].Cluster, c)
+	op, err := f.shardRequest(state.Records.Groups[f.Group].Cluster, c)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func (f *failoverRun) switchShards(ctx context.Context) (*FailoverResult, error)
 		if state, err = f.awaitHealthy(ctx, f.Group, time.Now().Add(reportDelay), 0); err != nil {
 			return nil, err
 		}
-		c = shardfailover.ClusterOf(state.World, f.Group)
+		c = shardfailover.ClusterOf(state.Records, f.Group)
 	}
 	if why := f.failedChecks(state, f.Group); why != "" {
 		return nil, fmt.Errorf("%w: group %q is not healthy (--force CHECK ignores a check):\n  %s", switchover.ErrRefused, f.Group, why)
@@ -139,8 +139,8 @@ func (f *failoverRun) confirmShards(ctx context.Context, c shardfailover.Cluster
 // failover changes.
 func (f *failoverRun) failedChecks(state State, group string) string {
 	var lines []string
-	for _, c := range fleetstatus.New(state.World, state.Groups, group).Failed() {
-		if c.Name != cluster.CheckMasters && !slices.Contains(switchover.Tolerated(state.World, group, f.Force), c.Name) {
+	for _, c := range fleetstatus.New(state.Records, state.Groups, group).Failed() {
+		if c.Name != cluster.CheckMasters && !slices.Contains(switchover.Tolerated(state.Records, group, f.Force), c.Name) {
 			lines = append(lines, fmt.Sprintf("%s: %s; expected: %s", c.Name, c.Seen, c.Want))
 		}
 	}
@@ -170,12 +170,12 @@ func (f *failoverRun) awaitShards(ctx context.Context, d *ShardFailover) error {
 	if !d.Whole {
 		return switchoverError(decide.Result{Move: decide.Move{Group: f.Group}, Why: d.Why}, nil)
 	}
-	for _, c := range fleetstatus.New(state.World, state.Groups, f.Group).Failed() {
+	for _, c := range fleetstatus.New(state.Records, state.Groups, f.Group).Failed() {
 		if c.Name == cluster.CheckMasters {
 			d.Warnings = append(d.Warnings, c.Seen+"; the coordinator rebalances the masters after a minute; use redfleet drain to keep them off a node")
 		}
 	}
-	if places := cluster.ZonesAtRisk(assess.Cluster(state.World, f.Group)); len(places) > 0 && len(d.Warnings) == 0 {
+	if places := cluster.ZonesAtRisk(assess.Cluster(state.Records, f.Group)); len(places) > 0 && len(d.Warnings) == 0 {
 		d.Warnings = append(d.Warnings, "the cluster would not survive the loss of "+health.Either(places)+
 			" now; the coordinator rebalances the masters after a minute")
 	}

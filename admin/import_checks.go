@@ -24,7 +24,7 @@ func (c *closure) checkProxyMove(ctx context.Context, target LiveGroup, yes bool
 		return fmt.Errorf("nothing was changed: the proxies cannot move the clients of group %s to group %s:\n  - %s",
 			from, to, strings.Join(blockers, "\n  - "))
 	}
-	if blockers = append(blockers, proxyMoveBlockers(source.World, from, to)...); len(blockers) > 0 {
+	if blockers = append(blockers, proxyMoveBlockers(source.Records, from, to)...); len(blockers) > 0 {
 		return refuse(blockers)
 	}
 	preview, err := newMovePreview(ctx, source, target)
@@ -63,7 +63,7 @@ func (c *closure) checkProxyMove(ctx context.Context, target LiveGroup, yes bool
 	lines := []string{"Clients of the proxies will reconnect once, and then use group " + to + ".",
 		"Direct clients cannot follow" + describeHosts(direct, unlisted) + "."}
 	if source.Spec.Topology == fleet.Sentinel {
-		lines = append(lines, "Sentinel clients cannot follow"+describeHosts(s.sentinelClients(ctx, source.World, from))+".")
+		lines = append(lines, "Sentinel clients cannot follow"+describeHosts(s.sentinelClients(ctx, source.Records, from))+".")
 	}
 	if target.Servers.Cluster {
 		lines = append(lines, preview.describeMisfits(samples)...)

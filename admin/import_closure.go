@@ -138,17 +138,17 @@ func (c *closure) prepare(ctx context.Context, pause time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if leaderless(now.World) {
+	if leaderless(now.Records) {
 		return errors.New("no coordinator is leader")
 	}
 	cannot := func(r fleet.Report, in *fleet.InstanceReport) bool { return in == nil || !r.KnowsCutover }
 	var unable error
-	if names := serversWhere(now.World, group, cannot); len(names) > 0 {
+	if names := serversWhere(now.Records, group, cannot); len(names) > 0 {
 		unable = fmt.Errorf("%s cannot store the closure: it is down, or its agent is offline or outdated",
 			strings.Join(names, ", "))
 	}
 	if c.cutover.MoveProxies {
-		if blockers := proxyMoveBlockers(now.World, group, c.cutover.To); len(blockers) > 0 {
+		if blockers := proxyMoveBlockers(now.Records, group, c.cutover.To); len(blockers) > 0 {
 			return errors.New(strings.Join(blockers, "; "))
 		}
 		if unable != nil {

@@ -40,7 +40,7 @@ func (s *Session) closureOf(
 	if err != nil {
 		return nil, err
 	}
-	name := groupOfMaster(target.World, master)
+	name := groupOfMaster(target.Records, master)
 	if name == "" || name == r.Group {
 		if r.MoveProxies {
 			return nil, fmt.Errorf("--move-proxies needs a source that is another group of fleet %q, and %s is not; "+
@@ -48,7 +48,7 @@ func (s *Session) closureOf(
 		}
 		return nil, nil
 	}
-	if err := s.settleCutover(ctx, target.World, name, target.Record.ID); err != nil {
+	if err := s.settleCutover(ctx, target.Records, name, target.Record.ID); err != nil {
 		return nil, err
 	}
 	source, err := s.OpenGroup(ctx, name)
@@ -66,7 +66,7 @@ func (s *Session) closureOf(
 // is still pending first, because it is older.
 func (s *Session) settleCutover(ctx context.Context, state fleet.State, group, targetID string) error {
 	c := state.Groups[group].Cutover
-	for _, op := range state.Requests {
+	for _, op := range state.Operations {
 		if isOpen(op) && op.Cutover.From == group && op.Cutover.Phase == fleet.CutoverClosing {
 			c = op.Cutover
 		}
@@ -149,7 +149,7 @@ func (c *Client) GroupReopen(ctx context.Context, r GroupReopenRequest, ui UI) (
 	if err != nil {
 		return nil, err
 	}
-	cutover := cmp.Or(now.World.Groups[r.Group].Cutover, reportedCutover(now.World, r.Group))
+	cutover := cmp.Or(now.Records.Groups[r.Group].Cutover, reportedCutover(now.Records, r.Group))
 	if !cutover.Phase.Closes() {
 		return nil, fmt.Errorf("group %s is not closed by a cutover; nothing was changed", r.Group)
 	}

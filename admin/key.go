@@ -226,7 +226,7 @@ func (c *Client) KeyMachine(ctx context.Context, r KeyMachineRequest, ui UI) (_ 
 	nodes := slices.Compact(slices.Sorted(slices.Values(r.Nodes)))
 	if groups := rotation.Unready(now, nodes); len(groups) > 0 {
 		op := s.newOperation(fleet.OperationNodeKeys, groups)
-		op.Rotation.Machines = nodes
+		op.Rotation.KeyNodes = nodes
 		if op, err = s.submit(ctx, op); err == nil {
 			_, err = s.follow(ctx, op, r.Timeout, isOpen, isDone)
 		}

@@ -72,10 +72,10 @@ func (s *Session) Login(ctx context.Context, r LoginRequest) (l Login, err error
 	}
 	s.AuditRead(ctx, r.Group)
 	if l.Cluster {
-		s.noteOneShard(g.World, r.Group, l.Addr)
+		s.noteOneShard(g.Records, r.Group, l.Addr)
 	}
 	// Before the main ports switch, only servers have TLS, and a cluster redirects to their plaintext ports.
-	switch mode := g.World.TLSMode(r.Group); {
+	switch mode := g.Records.TLSMode(r.Group); {
 	case mode.Switched():
 	case mode.Secure() && !r.Sentinel && (!l.Cluster || certified != ""):
 		l.Addr = mode.Second(l.Addr)
@@ -123,17 +123,17 @@ func decryptPassword(key secret.Key, sec fleet.Secret, user string) (*secret.Pas
 // findInstance returns the address that r selects. It queries the servers for the master, because reports lag behind
 // a failover, and are missing while an agent is down.
 func (s *Session) findInstance(ctx context.Context, g LiveGroup, r LoginRequest) (fleet.Addr, error) {
-	dormant := g.World.Dormant(r.Group)
+	dormant := g.Records.Dormant(r.Group)
 	switch {
 	case r.Sentinel && dormant != "":
 		return fleet.Addr{}, errors.New(dormant)
 	case r.Sentinel:
-		return chooseInstance(g.World, r, fleet.KindSentinel, "sentinel")
+		return chooseInstance(g.Records, r, fleet.KindSentinel, "sentinel")
 	case r.Node != "":
-		return chooseInstance(g.World, r, fleet.KindRedis, "server")
+		return chooseInstance(g.Records, r, fleet.KindRedis, "server")
 	case dormant != "":
 		s.progressf("note: group %s is not the active site, so this connects to a read-only replica", r.Group)
-		return chooseInstance(g.World, r, fleet.KindRedis, "server")
+		return chooseInstance(g.Records, r, fleet.KindRedis, "server")
 	}
 	found, err := g.Servers.Find(ctx)
 	switch {
@@ -141,7 +141,7 @@ func (s *Session) findInstance(ctx context.Context, g LiveGroup, r LoginRequest)
 		return found[0].Master, nil
 	case g.Servers.Cluster: // the other shards may be serving
 		s.progressf("warning: %v", err)
-		return chooseInstance(g.World, r, fleet.KindRedis, "server")
+		return chooseInstance(g.Records, r, fleet.KindRedis, "server")
 	}
 	return fleet.Addr{}, &Error{Code: ExitFailed, Err: fmt.Errorf("group %s: %w", r.Group, err),
 		Next: "see redfleet status " + r.Group + ", or choose an instance with --node NODE or --sentinel"}

@@ -35,10 +35,10 @@ func (s *Session) raiseMemory(ctx context.Context, g fleet.GroupSpec, limit int6
 	if err != nil {
 		return err
 	}
-	if why := specdiff.CannotKeepMemory(now.World, g); why != "" {
+	if why := specdiff.CannotKeepMemory(now.Records, g); why != "" {
 		return errors.New(why)
 	}
-	if now.World.InRollout(g.Name) {
+	if now.Records.InRollout(g.Name) {
 		return errors.New("the group has a rollout in progress; see: redfleet operations")
 	}
 	op := s.newOperation(fleet.OperationSettings, []string{g.Name})

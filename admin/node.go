@@ -69,7 +69,7 @@ func (s *Session) drain(ctx context.Context, kind fleet.OperationKind, r DrainRe
 	if err != nil {
 		return nil, err
 	}
-	if known := state.World.KnownNodes(); !slices.Contains(known, r.Node) {
+	if known := state.Records.KnownNodes(); !slices.Contains(known, r.Node) {
 		return nil, Usagef("fleet %q has no node %q%s", s.name, r.Node, DidYouMean(r.Node, known))
 	}
 	for _, group := range r.Skip {
@@ -92,15 +92,15 @@ func (s *Session) drain(ctx context.Context, kind fleet.OperationKind, r DrainRe
 func (s *Session) runDrain(ctx context.Context, state State, kind fleet.OperationKind, r DrainRequest) (fleet.Operation, error) {
 	var refused []string
 	if kind == fleet.OperationDrain {
-		refused = drain.Refusals(state.World, r.Node, r.Skip)
+		refused = drain.Refusals(state.Records, r.Node, r.Skip)
 	}
 	if len(refused) > 0 {
 		return fleet.Operation{}, fmt.Errorf("%s is not safe to shut down; nothing was changed:\n  %s\n"+
 			"use --skip GROUP to accept this for a group", r.Node, strings.Join(refused, "\n  "))
 	}
 	if kind == fleet.OperationDrain {
-		s.warnOfEngineBugsOn(state.World, r.Node)
-		if err := s.checkConsulQuorum(ctx, state.World, r); err != nil {
+		s.warnOfEngineBugsOn(state.Records, r.Node)
+		if err := s.checkConsulQuorum(ctx, state.Records, r); err != nil {
 			return fleet.Operation{}, err
 		}
 	}

@@ -66,7 +66,7 @@ func (s *Session) runOperation(ctx context.Context, state State, op fleet.Operat
 }
 
 func requireLeader(state State) error {
-	if leaderless(state.World) {
+	if leaderless(state.Records) {
 		return WithCode(ExitUnreachable, errors.New("no coordinator is leader, and this command requires one; "+
 			"nothing was changed; start a coordinator"))
 	}
@@ -134,7 +134,7 @@ func (s *Session) followOnce(
 			cancel()
 			return
 		}
-		if next, found := state.Requests[op.ID]; found {
+		if next, found := state.Operations[op.ID]; found {
 			op = next
 		}
 		words := kinds.All().DescribeProgress(op)
@@ -188,7 +188,7 @@ func watchRequest(ctx context.Context, client *consul.Client, name string, op fl
 		_, _, err := client.Get(ctx, keys.Operation(op.ID))
 		for errors.Is(err, consul.ErrDenied) && ctx.Err() == nil {
 			if s, err := records.LoadGroupState(ctx, client, name, op.Groups[0], time.Now()); err == nil {
-				fn(s.World)
+				fn(s.State)
 			} else if errors.Is(err, consul.ErrDenied) {
 				return err
 			}

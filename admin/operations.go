@@ -33,7 +33,7 @@ func (c *Client) Operations(ctx context.Context, r OperationsRequest, ui UI) (_ 
 	if err != nil {
 		return nil, err
 	}
-	list := func(state State) *operation.List { return new(kinds.All().List(state.Name, state.World, r.All)) }
+	list := func(state State) *operation.List { return new(kinds.All().List(state.Name, state.Records, r.All)) }
 	if r.Watch {
 		return nil, showUpdates(ctx, s, state, list)
 	}
@@ -179,7 +179,7 @@ func (e *editor) writeChange(ctx context.Context, entries []consul.Entry, next f
 func selectOperation(state fleet.State, id string) (fleet.Operation, error) {
 	open := operation.Open(state)
 	if id != "" {
-		for _, op := range state.Requests {
+		for _, op := range state.Operations {
 			if strings.EqualFold(op.ID, id) {
 				return op, nil
 			}

@@ -21,10 +21,10 @@ const GroupsPerRequest = 25
 
 // Planner holds the dependencies of planning.
 type Planner struct {
-	Judge specdiff.Validator
-	Usual specdiff.EngineDefaults
-	Key   specdiff.Key
-	Files secret.Files
+	Validator specdiff.Validator
+	Usual     specdiff.EngineDefaults
+	Key       specdiff.Key
+	Files     secret.Files
 	// InUse may be nil.
 	InUse specdiff.ModulesInUse
 	// Restored names a group that is created from a backup, if any.
@@ -39,7 +39,7 @@ func (pl Planner) Plan(ctx context.Context, next fleet.Spec, now fleet.State, as
 		p.EndPlaintextClients(now, next)
 	}
 	p.Files = pl.Files
-	p.ValidateSettings(ctx, now, pl.Judge, pl.Usual)
+	p.ValidateSettings(ctx, now, pl.Validator, pl.Usual)
 	p.ValidateModules(now, pl.InUse)
 	p.ValidateRollout(asked.Rollout)
 	p.RefuseUndoneWrites(now, next, pl.Restored)
@@ -99,8 +99,8 @@ func scalingOf(p scaling.Plan) specdiff.Scaling {
 // NewRequest creates the record of an operation. Successive calls must return ascending ids.
 type NewRequest func(kind fleet.OperationKind, groups []string) fleet.Operation
 
-// Requests returns the operations that carry out a plan, in the order in which they are to run.
-func Requests(p specdiff.Plan, asked specdiff.Asked, create NewRequest) (out []fleet.Operation) {
+// Operations returns the operations that carry out a plan, in the order in which they are to run.
+func Operations(p specdiff.Plan, asked specdiff.Asked, create NewRequest) (out []fleet.Operation) {
 	add := func(kind fleet.OperationKind, groups []string, atOnce int) []fleet.Operation {
 		first := len(out)
 		for some := range slices.Chunk(groups, max(1, atOnce)) {

@@ -17,7 +17,7 @@ func TestMembersAndRolloutsInOrder(t *testing.T) {
 	a, b := fleet.GroupSpec{Name: "a"}, fleet.GroupSpec{Name: "b"}
 	p := specdiff.Plan{Set: []specdiff.Set{{Group: a, Rolls: true}, {Group: b, Rolls: true}}, Reshape: []specdiff.Reshape{{Group: a, Rolled: true}, {Group: b}}}
 	var got []string
-	for _, op := range Requests(p, specdiff.Asked{}, new(Session).newOperation) {
+	for _, op := range Operations(p, specdiff.Asked{}, new(Session).newOperation) {
 		got = append(got, string(op.Kind)+" "+strings.Join(op.Groups, ","))
 	}
 	if diff := cmp.Diff([]string{"change-group b", "rollout a,b", "change-group a"}, got); diff != "" {
@@ -33,7 +33,7 @@ func TestManyGroupsInOneApply(t *testing.T) {
 		p.Set = append(p.Set, specdiff.Set{Group: fleet.GroupSpec{Name: fmt.Sprint("s", i)}})
 	}
 	groups := 0
-	for _, op := range Requests(p, specdiff.Asked{}, new(Session).newOperation) {
+	for _, op := range Operations(p, specdiff.Asked{}, new(Session).newOperation) {
 		if len(op.Groups) > 31 { // 128 operations, four for a group
 			t.Errorf("a request has %d groups", len(op.Groups))
 		}

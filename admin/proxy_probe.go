@@ -35,7 +35,7 @@ func (s *Session) probeProxies(ctx context.Context, state State, v fleetstatus.V
 			return c.OK && c.Name == fleetstatus.CheckProxies && c.Group == a.Name
 		})
 		for _, p := range a.Proxies {
-			elsewhere := p.Local && state.World.Proxies[p.Name].Report.Machine != host
+			elsewhere := p.Local && state.Records.Proxies[p.Name].Report.Machine != host
 			if at < 0 || elsewhere || p.Address.Port == 0 || p.State == string(fleet.ProxyStopped) {
 				continue
 			}

@@ -126,9 +126,9 @@ func (r *report) addRecords(ctx context.Context, s *Session, version string) Sta
 	status.Consul, status.Stats = s.consulHealth(ctx), s.statusStats(ctx, state)
 	r.addJSON("status.json", status)
 	r.addJSON("verify.json", state.checks(true, nil))
-	r.addJSON("nodes.json", fleetstatus.NewNodes(s.name, state.World))
-	r.addJSON("operations.json", kinds.All().List(s.name, state.World, true))
-	if spec, err := specOf(s.name, state.World); err != nil {
+	r.addJSON("nodes.json", fleetstatus.NewNodes(s.name, state.Records))
+	r.addJSON("operations.json", kinds.All().List(s.name, state.Records, true))
+	if spec, err := specOf(s.name, state.Records); err != nil {
 		r.lacks("the spec", err, "check the fleet name, or attach your spec file without its secrets")
 	} else {
 		redact.Spec(spec)
@@ -137,13 +137,13 @@ func (r *report) addRecords(ctx context.Context, s *Session, version string) Sta
 	if self, err := s.client.Self(ctx); err == nil { // a viewer's token may not read it
 		versions["consul"] = self.Version
 	}
-	for name, node := range state.World.Reports {
+	for name, node := range state.Records.Reports {
 		versions["agent "+name] = cmp.Or(node.Report.Version, "not reported; probably 0.5.0 or older")
 		for _, engine := range node.Report.Engines {
 			versions[engine.Name+" on "+name] = engine.Version
 		}
 	}
-	for name, proxy := range state.World.Proxies {
+	for name, proxy := range state.Records.Proxies {
 		versions["proxy "+name] = proxy.Report.Version
 	}
 	return state

@@ -73,7 +73,7 @@ func (r *report) addHostLogs(ctx context.Context, request ReportRequest, state S
 		return
 	}
 	r.addJournal(ctx)
-	others := slices.DeleteFunc(slices.Sorted(maps.Keys(state.World.Reports)), func(node string) bool { return node == agent.Node })
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(state.Records.Reports)), func(node string) bool { return node == agent.Node })
 	r.lacks("the logs of "+cmp.Or(strings.Join(others, ", "), "other nodes"), errors.New("only this host's logs are read"),
 		"also run redfleet report on the affected nodes and on the leading coordinator's host")
 }

@@ -35,7 +35,7 @@ func (r *report) queryServers(ctx context.Context, s *Session, state State) map[
 	if len(nodes) == 0 {
 		return nil
 	}
-	key, err := s.sealingKey(ctx, state.World)
+	key, err := s.sealingKey(ctx, state.Records)
 	if err != nil {
 		r.lacks("the servers' "+what, err, advice)
 		return nil
@@ -44,7 +44,7 @@ func (r *report) queryServers(ctx context.Context, s *Session, state State) map[
 	var queries errgroup.Group
 	queries.SetLimit(maxQueries)
 	for _, group := range slices.Sorted(maps.Keys(servers)) {
-		login, err := s.servers(ctx, state.World, key, group)
+		login, err := s.servers(ctx, state.Records, key, group)
 		if err != nil && ctx.Err() != nil {
 			r.lacks(fmt.Sprintf("the %s of %s and later groups", what, group), err, "attach the output of redfleet top GROUP")
 			break

@@ -269,7 +269,7 @@ func overwriteError(err error, group string) error {
 // mayDeferRewrites reports whether all agents accept deferred AOF rewrites. Those that predate lost_after would report
 // drift, which blocks switchovers.
 func mayDeferRewrites(g LiveGroup) bool {
-	for _, r := range g.World.Reports {
+	for _, r := range g.Records.Reports {
 		if !r.Report.KnowsLostAfter {
 			return false
 		}

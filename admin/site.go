@@ -88,7 +88,7 @@ func (s *Session) loadSites(ctx context.Context, group string) (pair sites, err 
 	if err != nil {
 		return pair, err
 	}
-	state := g.World
+	state := g.Records
 	current, goal := state.Site(group), plan.DefiningGoal(state, g.Record)
 	if current == nil || goal == nil || len(current.Spec.Servers) == 0 && !current.Dormant() {
 		return pair, fmt.Errorf("group %q has no second site; list the other site's servers under [group.site] in the spec", group)
@@ -125,7 +125,7 @@ func (s *Session) loadSites(ctx context.Context, group string) (pair sites, err 
 
 // promotion plans a promotion. Only servers whose agents are reporting can become master.
 func (pair sites) promotion() (twin.Promotion, error) {
-	own := pair.own.Filter(func(s twin.Server) bool { return trouble.IsOnline(pair.World, s.Node) })
+	own := pair.own.Filter(func(s twin.Server) bool { return trouble.IsOnline(pair.Records, s.Node) })
 	if pair.layout != nil {
 		return twin.PromoteCluster(pair.local, pair.shards(own))
 	}
@@ -249,7 +249,7 @@ func (c *Client) SiteDemote(ctx context.Context, r SiteDemoteRequest, ui UI) (_ 
 }
 
 func (s *Session) switchSite(ctx context.Context, pair sites, d SiteSwitch, how fleet.SiteOperation, w Waiting) (*SiteSwitch, error) {
-	op := s.newOperation(pair.World.Groups[pair.group].SiteOperationKind(), []string{pair.group})
+	op := s.newOperation(pair.Records.Groups[pair.group].SiteOperationKind(), []string{pair.group})
 	op.Site = how
 	if !w.Wait {
 		if _, err := s.submitOnly(ctx, pair.State, op); err != nil {

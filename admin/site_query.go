@@ -22,7 +22,7 @@ func (s *Session) siteQuery(ctx context.Context, g LiveGroup) (func(context.Cont
 	if err != nil {
 		return nil, err
 	}
-	mode := g.World.TLSMode(group)
+	mode := g.Records.TLSMode(group)
 	via := redis.Network{Timeout: siteTimeout}.ForSite(mode, issuer.SiteConfig())
 	return func(ctx context.Context, addr fleet.Addr) twin.Server {
 		client := via.Server(addr, g.Servers.Password)

@@ -199,7 +199,7 @@ func (c *Client) SpecShow(ctx context.Context, r SpecShowRequest, ui UI) (_ *fle
 		if err != nil {
 			return nil, err
 		}
-		return specOf(state.Name, state.World)
+		return specOf(state.Name, state.Records)
 	}
 	list, err := s.readRevisions(ctx)
 	if err != nil {

@@ -23,13 +23,13 @@ import (
 
 // State is a snapshot of a fleet with its groups' health.
 type State struct {
-	Name   string
-	World  fleet.State
-	Groups []fleet.Assessment
+	Name    string
+	Records fleet.State
+	Groups  []fleet.Assessment
 }
 
 func newState(name string, state fleet.State) State {
-	return State{Name: name, World: state, Groups: assess.Fleet(state)}
+	return State{Name: name, Records: state, Groups: assess.Fleet(state)}
 }
 
 // Load reads the whole fleet, retrying while Consul has no leader. It never writes (hazard K6).
@@ -75,7 +75,7 @@ func (s State) CheckGroup(name string) error {
 
 // withProxies adds proxy health. Only read-only commands use it, so a proxy never blocks a change.
 func (s State) withProxies() State {
-	s.Groups = fleetstatus.WithProxies(s.World, s.Groups)
+	s.Groups = fleetstatus.WithProxies(s.Records, s.Groups)
 	return s
 }
 
@@ -85,24 +85,24 @@ func (s State) only(group string) State {
 		return s
 	}
 	s.Groups = slices.DeleteFunc(slices.Clone(s.Groups), func(a fleet.Assessment) bool { return a.Name != group })
-	s.World.Requests = maps.Clone(s.World.Requests)
-	maps.DeleteFunc(s.World.Requests, func(_ string, op fleet.Operation) bool {
+	s.Records.Operations = maps.Clone(s.Records.Operations)
+	maps.DeleteFunc(s.Records.Operations, func(_ string, op fleet.Operation) bool {
 		return !slices.Contains(op.Groups, group) && op.Into != group
 	})
 	return s
 }
 
 func (s State) isCluster(group string) bool {
-	if s.World.Spec == nil {
+	if s.Records.Spec == nil {
 		return false
 	}
-	g, _ := s.World.Spec.Spec.Group(group)
+	g, _ := s.Records.Spec.Spec.Group(group)
 	return g.Topology == fleet.Cluster
 }
 
 // Service returns a group's Consul service name.
 func (s State) Service(group string) string {
-	if spec := s.World.Parts().Of(group).Spec; spec != nil && len(spec.Spec.Groups) > 0 {
+	if spec := s.Records.Parts().Of(group).Spec; spec != nil && len(spec.Spec.Groups) > 0 {
 		return spec.Spec.Groups[0].Service
 	}
 	return s.Name + "-" + group // the group is being removed
@@ -122,7 +122,7 @@ func (s *Session) OpenGroup(ctx context.Context, group string) (g LiveGroup, err
 	if g.State, err = s.LoadGroup(ctx, group); err != nil {
 		return g, err
 	}
-	state := g.World
+	state := g.Records
 	if g.Key, err = s.sealingKey(ctx, state); err != nil {
 		return g, err
 	}
@@ -209,7 +209,7 @@ func (s *Session) BeginCopy(ctx context.Context, kind fleet.OperationKind, group
 	if err != nil {
 		return nil, err
 	}
-	op, err := datacopy.New(now.World, s.newOperation(kind, nil), group)
+	op, err := datacopy.New(now.Records, s.newOperation(kind, nil), group)
 	if err != nil {
 		return nil, err
 	}

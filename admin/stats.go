@@ -38,12 +38,12 @@ func serversOf(state State) (servers map[string][]stats.Server, nodes []string) 
 	for _, a := range state.Groups {
 		servers[a.Name] = []stats.Server{}
 	}
-	for _, node := range slices.Sorted(maps.Keys(state.World.Goals)) {
-		for _, g := range state.World.Goals[node].Instances {
+	for _, node := range slices.Sorted(maps.Keys(state.Records.Goals)) {
+		for _, g := range state.Records.Goals[node].Instances {
 			if servers[g.Group] == nil || g.Kind != fleet.KindRedis || g.Assigned != fleet.Running {
 				continue
 			}
-			server, report := stats.Server{Node: node, Addr: g.Addr}, state.World.Reports[node].Report
+			server, report := stats.Server{Node: node, Addr: g.Addr}, state.Records.Reports[node].Report
 			if i := report.Instance(g.ID); i != nil && i.ErrorReply != "" {
 				server.Problem = "the server answers " + i.ErrorReply
 			}
@@ -74,8 +74,8 @@ func (s *Session) queryStats(ctx context.Context, state State, q statsQuery) []s
 	var queries errgroup.Group
 	queries.SetLimit(maxQueries)
 	for i, node := range nodes {
-		agent := state.World.Reports[node]
-		if !agent.Alive || state.World.WhyUnresponsive(node) != "" {
+		agent := state.Records.Reports[node]
+		if !agent.Alive || state.Records.WhyUnresponsive(node) != "" {
 			problems[i] = "the agent is offline"
 			continue
 		}
@@ -93,7 +93,7 @@ func (s *Session) queryStats(ctx context.Context, state State, q statsQuery) []s
 	}
 	groups := []stats.Group{}
 	for _, a := range state.Groups {
-		members, record := servers[a.Name], state.World.Groups[a.Name]
+		members, record := servers[a.Name], state.Records.Groups[a.Name]
 		for i, s := range members {
 			at, _ := slices.BinarySearch(nodes, s.Node)
 			members[i].Problem, members[i].Shard = cmp.Or(problems[at], s.Problem), shardOf(a, s.Addr)

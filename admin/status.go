@@ -41,10 +41,10 @@ func (c *Client) Status(ctx context.Context, r StatusRequest, ui UI) (_ *fleetst
 		defer stop()
 		return nil, showUpdates(ctx, s, state, status)
 	}
-	for _, problem := range state.World.Problems {
+	for _, problem := range state.Records.Problems {
 		s.progressf("warning: %s", problem)
 	}
-	for name, p := range state.World.Proxies {
+	for name, p := range state.Records.Proxies {
 		if p.Problem != "" {
 			s.progressf("warning: %s; if that proxy is no longer running: redfleet proxy forget %s", p.Problem, name)
 		}
@@ -57,9 +57,9 @@ func (c *Client) Status(ctx context.Context, r StatusRequest, ui UI) (_ *fleetst
 // statusOf returns the status of one group, or of all if group is empty.
 func (s *Session) statusOf(state State, group string) *fleetstatus.Status {
 	shown := state.only(group)
-	status := fleetstatus.NewStatus(state.Name, shown.Groups).WithFleet(shown.World)
+	status := fleetstatus.NewStatus(state.Name, shown.Groups).WithFleet(shown.Records)
 	if !s.groupScoped() { // a group's token cannot see the spares
-		status.Replacements, status.Advice = spare.Status(state.World, group), spare.Advice(state.World, group)
+		status.Replacements, status.Advice = spare.Status(state.Records, group), spare.Advice(state.Records, group)
 	}
 	return &status
 }
@@ -93,7 +93,7 @@ func (c *Client) Nodes(ctx context.Context, _ NodesRequest, ui UI) (_ *fleetstat
 	if err != nil {
 		return nil, err
 	}
-	return new(fleetstatus.NewNodes(state.Name, state.World)), nil
+	return new(fleetstatus.NewNodes(state.Name, state.Records)), nil
 }
 
 // VerifyRequest is the request of [Client.Verify].
@@ -131,8 +131,8 @@ func (c *Client) Verify(ctx context.Context, r VerifyRequest, ui UI) (_ *fleetst
 			return nil, err
 		}
 	}
-	s.warnOfForeignKeys(ctx, state.World, groups)
-	s.warnOfEngineBugs(state.World, groups...)
+	s.warnOfForeignKeys(ctx, state.Records, groups)
+	s.warnOfEngineBugs(state.Records, groups...)
 	s.showWarnings(fleetstatus.ConsulWarnings(s.consulHealth(ctx)))
 	if r.Certificate != "" {
 		check, err := s.checkCertificate(ctx, r.Group, r.Certificate)
@@ -150,9 +150,9 @@ func (c *Client) Verify(ctx context.Context, r VerifyRequest, ui UI) (_ *fleetst
 // checks evaluates the groups, or all if none is named. With daemons, it includes the proxies and daemon binaries.
 func (s State) checks(daemons bool, groups []string) fleetstatus.Verdict {
 	if !daemons {
-		return fleetstatus.New(s.World, fleetstatus.WithBackups(s.Groups), groups...)
+		return fleetstatus.New(s.Records, fleetstatus.WithBackups(s.Groups), groups...)
 	}
-	return s.withProxies().checks(false, groups).WithBinaries(s.World, groups...)
+	return s.withProxies().checks(false, groups).WithBinaries(s.Records, groups...)
 }
 
 var errVerified = errors.New("all checks pass")
@@ -173,11 +173,11 @@ func (s *Session) awaitChecks(ctx context.Context, first State, daemons bool, gr
 		if v = state.checks(daemons, groups); v.OK && daemons {
 			v = s.probeProxies(ctx, state, v)
 		}
-		if v.OK && !aboutToServe(state.World, groups) {
+		if v.OK && !aboutToServe(state.Records, groups) {
 			return errVerified
 		}
 		now := describeFailures(v, state.Groups, groups, !daemons && time.Since(began) < startupGrace)
-		if leaderless(state.World) {
+		if leaderless(state.Records) {
 			now = append(now, NoLeader)
 		}
 		for _, line := range now {

@@ -26,7 +26,7 @@ func TestWhichSwitchoversRunLocally(t *testing.T) {
 	for want, stored := range map[string]fleet.Operation{
 		"bob aborted":    aborted,
 		"bob paused":     errtest.Value(kinds.All().Pause(request, "bob")),
-		"no coordinator": refused.Requests[0],
+		"no coordinator": refused.Operations[0],
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()

@@ -25,7 +25,7 @@ func (e *editor) changeCertificates(ctx context.Context, op fleet.Operation, w W
 	first, err := e.s.Load(ctx)
 	if err == nil {
 		err = e.s.access.watch(ctx, first, func(state State) error {
-			if behind = proxiesWithOldCertificates(state.World, op.Groups); len(behind) == 0 {
+			if behind = proxiesWithOldCertificates(state.Records, op.Groups); len(behind) == 0 {
 				return errVerified
 			}
 			return nil

@@ -78,7 +78,7 @@ func (s *Session) loadForTop(ctx context.Context, group string) (state State, _ 
 	if remote := s.caller.Remote; remote != nil && remote.Snapshot != nil {
 		if p, err := remote.Snapshot(ctx); err == nil && !p.AsOf.IsZero() {
 			state.Name, _ = s.target.FleetName() // a coordinator knows its fleet
-			state.World, state.Groups, events = p.World, p.Groups, p.Events
+			state.Records, state.Groups, events = p.State, p.Groups, p.Events
 		}
 	}
 	if len(state.Groups) == 0 || group != "" && state.CheckGroup(group) != nil {
@@ -98,7 +98,7 @@ func (s *Session) loadForTop(ctx context.Context, group string) (state State, _ 
 		}
 		events = records.Events(fleet.KeysOf(state.Name), group, entries)
 	}
-	return state, marksOf(group, events, state.World.Requests, time.Now().Add(-stats.Retention)), nil
+	return state, marksOf(group, events, state.Records.Operations, time.Now().Add(-stats.Retention)), nil
 }
 
 // marksOf returns a group's failovers and operations since a time, oldest first. A switchover counts as a failover.

@@ -61,11 +61,11 @@ func (c *Client) URL(ctx context.Context, r URLRequest, ui UI) (_ *Connection, e
 	if s.groupScoped() {
 		conn.Warnings = append(conn.Warnings, "a token for one group cannot see proxies; ask an administrator for their addresses")
 	}
-	if state.World.TLSMode(r.Group).Secure() {
+	if state.Records.TLSMode(r.Group).Secure() {
 		if conn.CA, err = s.readCA(ctx); err != nil {
 			return nil, err
 		}
-		if c := state.World.Groups[r.Group].Certified; c != nil {
+		if c := state.Records.Groups[r.Group].Certified; c != nil {
 			conn.CA += c.SuppliedCA
 		}
 	}
@@ -110,17 +110,17 @@ func (s *Session) readCA(ctx context.Context) (string, error) {
 
 // describeConnection returns the result of r without CA and password, and the endpoint of its URL.
 func describeConnection(state State, r URLRequest) (_ *Connection, chosen Endpoint, _ error) {
-	if state.World.Spec == nil || state.World.Groups[r.Group].Phase != fleet.PhaseServing {
+	if state.Records.Spec == nil || state.Records.Groups[r.Group].Phase != fleet.PhaseServing {
 		return nil, chosen, fmt.Errorf("group %q is not serving yet; see: redfleet status %[1]s", r.Group)
 	}
-	g, named := state.World.Spec.Spec.Group(r.Group)
+	g, named := state.Records.Spec.Spec.Group(r.Group)
 	if !named {
 		return nil, chosen, fmt.Errorf("group %q is no longer in the spec; see: redfleet status %[1]s", r.Group)
 	}
 	a := state.only(r.Group).withProxies().Groups[0]
 	switch {
 	case r.User == "":
-		r.User = state.World.Groups[r.Group].UserList.UserForApplications()
+		r.User = state.Records.Groups[r.Group].UserList.UserForApplications()
 	case r.User == "default":
 		r.User = ""
 	case !slices.Contains(a.Users, r.User):
@@ -135,7 +135,7 @@ func describeConnection(state State, r URLRequest) (_ *Connection, chosen Endpoi
 		}
 		conn.Endpoints[i].URL, kinds = connectionURL(e, r.User, ""), append(kinds, e.Via)
 	}
-	for _, u := range state.World.Groups[r.Group].UserList.Users {
+	for _, u := range state.Records.Groups[r.Group].UserList.Users {
 		if !u.Certificate {
 			conn.Users = append(conn.Users, u.Name)
 		}
@@ -155,7 +155,7 @@ func describeConnection(state State, r URLRequest) (_ *Connection, chosen Endpoi
 	} else if g.IsSynchronous() {
 		conn.Warnings = append(conn.Warnings, "synchronous durability is not in effect yet; see: redfleet operations")
 	}
-	if dormant := state.World.Dormant(r.Group); dormant != "" {
+	if dormant := state.Records.Dormant(r.Group); dormant != "" {
 		conn.Warnings = append(conn.Warnings, dormant)
 	}
 	conn.URL, conn.Via = chosen.URL, chosen.Via

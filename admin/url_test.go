@@ -32,12 +32,12 @@ func TestOnlySomeEndpointsNeedACertificate(t *testing.T) {
 		"proxy proxy-dns dns master": {true, false},
 	} {
 		server := fleet.InstanceGoal{Group: "main", Assigned: fleet.Running, TLS: fleet.TLSMode{Stage: fleet.TLSOn, Step: 1}}
-		state := State{Name: "shop", World: fleet.State{Proxies: map[string]fleet.ProxyRecord{},
+		state := State{Name: "shop", Records: fleet.State{Proxies: map[string]fleet.ProxyRecord{},
 			Goals: map[string]fleet.Goal{"n1": {Instances: []fleet.InstanceGoal{server}}}}}
 		a := fleet.Assessment{Master: &fleet.MasterStatus{Addr: fleet.Addr{Host: "10.0.0.1", Port: 6379}}}
 		for i, host := range []string{"10.0.0.1", "10.0.0.2"} {
 			a.Proxies = append(a.Proxies, fleet.ProxyStatus{Name: host, Address: fleet.Addr{Host: host, Port: 7379}, OK: true})
-			state.World.Proxies[host] = fleet.ProxyRecord{Report: fleet.ProxyReport{OptionalClientCerts: optional[i]}}
+			state.Records.Proxies[host] = fleet.ProxyRecord{Report: fleet.ProxyReport{OptionalClientCerts: optional[i]}}
 		}
 		var got []string
 		for _, e := range endpoints(state, fleet.GroupSpec{Name: "main"}, a) {
@@ -79,9 +79,9 @@ func TestDefaultEndpoint(t *testing.T) {
 			proxies: []fleet.ProxyStatus{proxy("a", "10.1.0.1", healthy), proxy("b", "10.1.0.2", healthy)}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			state := State{Name: "shop", World: fleet.State{Proxies: map[string]fleet.ProxyRecord{}}}
+			state := State{Name: "shop", Records: fleet.State{Proxies: map[string]fleet.ProxyRecord{}}}
 			for _, p := range c.proxies {
-				state.World.Proxies[p.Name] = fleet.ProxyRecord{Report: fleet.ProxyReport{Endpoints: fleet.Endpoints{Hostname: c.hostname}}}
+				state.Records.Proxies[p.Name] = fleet.ProxyRecord{Report: fleet.ProxyReport{Endpoints: fleet.Endpoints{Hostname: c.hostname}}}
 			}
 			a := fleet.Assessment{Master: &fleet.MasterStatus{Addr: fleet.Addr{Host: c.master, Port: 6379}}, Proxies: c.proxies}
 			e, found := chooseEndpoint(endpoints(state, fleet.GroupSpec{Name: "main", Service: "shop-main", Port: 6379}, a), "")

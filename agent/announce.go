@@ -17,8 +17,8 @@ import (
 
 // Effect labels for announcing a new master.
 const (
-	LabelFollow effect.Label = "agent: have the other replicas follow the promoted one"
-	LabelTell   effect.Label = "agent: tell the other sentinels of the promotion"
+	LabelFollow   effect.Label = "agent: have the other replicas follow the promoted one"
+	LabelAnnounce effect.Label = "agent: tell the other sentinels of the promotion"
 )
 
 // announceTimeout limits how long after its request the agent announces the promotion. By then the chosen
@@ -83,7 +83,7 @@ func (w stallWatch) announceElection(ctx context.Context, via redis.Network, pas
 
 // runAnnouncement performs announcement steps until none remain or ctx is done, and returns why it stopped.
 func (a *agent) runAnnouncement(ctx context.Context, o roles.Owner, g *announce.Group, asked switchover.Asked) string {
-	labels := map[switchover.Action]effect.Label{switchover.Follow: LabelFollow, switchover.Announce: LabelTell}
+	labels := map[switchover.Action]effect.Label{switchover.Follow: LabelFollow, switchover.Announce: LabelAnnounce}
 	for done := switchover.Wait; ; {
 		servers, sentinels := g.Poll(ctx)
 		announcement := g.Decide(ctx, asked, servers, sentinels)

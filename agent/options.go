@@ -93,7 +93,7 @@ const LabelKill effect.Label = blocked.LabelKill
 // Labels returns the agent's effect labels, including those of packages apply and publish.
 func Labels() []effect.Label {
 	own := []effect.Label{
-		LabelNode, LabelGoal, LabelSecret, LabelMemory, LabelGiveUp, LabelAsking, LabelAsk, LabelTakeUp, LabelHold, LabelFollow, LabelTell,
+		LabelNode, LabelGoal, LabelSecret, LabelMemory, LabelGiveUp, LabelAsking, LabelAsk, LabelTakeUp, LabelHold, LabelFollow, LabelAnnounce,
 		LabelDepose, LabelUnstall, positions.LabelRecord, positions.LabelRemember, positions.LabelKeep,
 	}
 	return append(append(own, apply.Labels()...), publish.Labels()...)

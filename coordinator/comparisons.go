@@ -47,7 +47,7 @@ func (all *comparisons) forgetUnneeded(state fleet.State) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	maps.DeleteFunc(all.latest, func(_ string, c *comparison) bool {
-		op, found := state.Requests[c.request.Operation]
+		op, found := state.Operations[c.request.Operation]
 		waits := found && op.Phase != fleet.OperationDone && !op.Halted && !op.Resumed && op.Paused == "" &&
 			!op.Skips(fleet.GateCopies)
 		if _, exists := state.Groups[c.request.Group]; exists && (waits || c.request.Operation == "") {

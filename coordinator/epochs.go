@@ -57,7 +57,7 @@ func (f *epochFloor) observeControl(c *fleet.Control, index uint64) (restored bo
 // observeOperations notices a restore by an operation that has disappeared. Not every operation commits an epoch.
 func (f *epochFloor) observeOperations(state fleet.State, index uint64) {
 	newest := ""
-	for id := range state.Requests {
+	for id := range state.Operations {
 		if _, err := ulid.ParseStrict(id); err == nil {
 			newest = max(newest, id)
 		}

@@ -58,9 +58,9 @@ func TestLostOperationRevealsARestore(t *testing.T) {
 		ids      []string
 		restored bool
 	}{{[]string{older, "recovered-at-3-0"}, false}, {[]string{older, newer}, false}, {[]string{newer}, false}, {[]string{older}, true}} {
-		state := fleet.State{Requests: map[string]fleet.Operation{}}
+		state := fleet.State{Operations: map[string]fleet.Operation{}}
 		for _, id := range tc.ids {
-			state.Requests[id] = fleet.Operation{}
+			state.Operations[id] = fleet.Operation{}
 		}
 		if f.observeOperations(state, 7); f.unrecorded != tc.restored || (f.restored == 7) != tc.restored {
 			t.Errorf("look %d: %+v", i, f)

@@ -236,7 +236,7 @@ func (t *term) reconcile(ctx context.Context, entries []consul.Entry) (settled b
 	if !doubted { // while writes fail, each new watch's first response would defeat the backoff
 		t.chooseSource(ctx, entries, state)
 	}
-	t.clerk.Update(clerk.Records{World: state, Entries: entries})
+	t.clerk.Update(clerk.Records{State: state, Entries: entries})
 	t.updateBackupSchedule(ctx, entries, state)
 	t.hasOpenOperations = len(operation.Open(state)) > 0
 	t.nextReturn = failover.NextReturn(state)

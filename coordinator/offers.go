@@ -163,7 +163,7 @@ func (t *term) nextMerge(state fleet.State, offers map[string]fleet.Recovery) re
 		offer.Secrets = slices.DeleteFunc(offer.Secrets, func(s fleet.Secret) bool {
 			member := slices.ContainsFunc(offer.Goal.Instances, func(i fleet.InstanceGoal) bool { return i.GroupID == s.GroupID && i.Assigned == fleet.Running })
 			_, err := secrets.Reseal(s, s.Recipient)
-			return !member || err != nil || (len(s.Machines) > 0 || rotation.AnyOwnKey(state)) && !secrets.Signed(s)
+			return !member || err != nil || (len(s.KeyNodes) > 0 || rotation.AnyOwnKey(state)) && !secrets.Signed(s)
 		})
 		offers[node] = offer
 	}
@@ -195,7 +195,7 @@ func (t *term) writeMerge(ctx context.Context, entries []consul.Entry, state fle
 	for _, s := range step.Secrets {
 		changed[t.keys.Secret(s.Group)] = s
 	}
-	for _, op := range step.Requests {
+	for _, op := range step.Operations {
 		changed[t.keys.Operation(op.ID)] = op
 	}
 	ops, err := t.mergedSpecOps(entries, step.Spec)

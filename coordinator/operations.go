@@ -53,7 +53,7 @@ func (t *term) advanceOperations(ctx context.Context, entries []consul.Entry, st
 			t.startJob(ctx, state, secrets, *step.Job)
 		}
 	}
-	if len(step.Requests) == 0 && step.Job != nil {
+	if len(step.Operations) == 0 && step.Job != nil {
 		begin()
 		return false, nil
 	}
@@ -67,7 +67,7 @@ func (t *term) advanceOperations(ctx context.Context, entries []consul.Entry, st
 		ops = append(ops, consul.CAS(key, b, consul.IndexOf(entries, key)))
 		return err
 	}
-	for _, op := range step.Requests {
+	for _, op := range step.Operations {
 		if err := add(t.keys.Operation(op.ID), op); err != nil {
 			return false, err
 		}

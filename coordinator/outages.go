@@ -92,7 +92,7 @@ const gossipTime = 15 * time.Second
 // switchoverExplains reports whether t is expected during a switchover of its group, or shortly after one of a shard.
 func switchoverExplains(state fleet.State, t trouble.Trouble) bool {
 	disagree := t.Kind == trouble.SlotsOpen || t.Kind == trouble.CheckFails || t.Kind == trouble.ReplicaLinkDown
-	for _, op := range state.Requests {
+	for _, op := range state.Operations {
 		ofShard := op.Kind == fleet.OperationShardFailover
 		if !ofShard && op.Kind != fleet.OperationFailover || !slices.Contains(op.Groups, t.Group) {
 			continue

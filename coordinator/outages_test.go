@@ -23,7 +23,7 @@ func TestOutages(t *testing.T) {
 	switching := func(edit pass) pass {
 		return func(state fleet.State) {
 			edit(state)
-			state.Requests["1"] = fleet.Operation{ID: "1", Kind: fleet.OperationFailover, Groups: []string{at.Group},
+			state.Operations["1"] = fleet.Operation{ID: "1", Kind: fleet.OperationFailover, Groups: []string{at.Group},
 				Phase: fleet.OperationRunning, At: state.Now}
 		}
 	}
@@ -57,7 +57,7 @@ func TestOutages(t *testing.T) {
 				continue
 			}
 			state := at.Healthy(fleet.Sentinel, 3)
-			state.Requests = map[string]fleet.Operation{}
+			state.Operations = map[string]fleet.Operation{}
 			edit(state)
 			for _, e := range h.update(state, state.Now) {
 				if history[fmt.Sprintf("%03d", len(history))] = e; e.Outage != "" {
@@ -77,7 +77,7 @@ func TestClusterSettlesAfterASwitchover(t *testing.T) {
 		h, state := newHealthTracker(), at.HealthyCluster(3, 3, 1)
 		h.update(state, state.Now)
 		at.At(state, at.ShardMember(state, 1, 1)).Redis.Link = "down"
-		state.Requests = map[string]fleet.Operation{"1": {Kind: fleet.OperationShardFailover, Groups: []string{at.Group},
+		state.Operations = map[string]fleet.Operation{"1": {Kind: fleet.OperationShardFailover, Groups: []string{at.Group},
 			Phase: fleet.OperationDone, Since: state.Now.Add(-ago)}}
 		if events := h.update(state, state.Now); len(events) != 1 || events[0].Outage != want {
 			t.Errorf("after %s: %+v, want the stage %q", ago, events, want)

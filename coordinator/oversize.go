@@ -135,10 +135,10 @@ func (t *term) haltOversized(ctx context.Context, entries []consul.Entry, state 
 	// A step can also end other operations, and need not write its own.
 	for _, owns := range []func(fleet.Operation) bool{
 		func(op fleet.Operation) bool {
-			return slices.ContainsFunc(step.Requests, func(next fleet.Operation) bool { return next.ID == op.ID && next.Phase != fleet.OperationDone })
+			return slices.ContainsFunc(step.Operations, func(next fleet.Operation) bool { return next.ID == op.ID && next.Phase != fleet.OperationDone })
 		},
 		func(op fleet.Operation) bool {
-			return slices.ContainsFunc(step.Requests, func(next fleet.Operation) bool { return next.ID == op.ID })
+			return slices.ContainsFunc(step.Operations, func(next fleet.Operation) bool { return next.ID == op.ID })
 		},
 		func(op fleet.Operation) bool {
 			return slices.ContainsFunc(step.Groups, func(g fleet.Group) bool { return slices.Contains(op.Groups, g.Name) })
@@ -170,7 +170,7 @@ func (t *term) stopOperation(ctx context.Context, entries []consul.Entry, state 
 	if err != nil {
 		return err
 	}
-	value, err := records.Encode(step.Requests[0])
+	value, err := records.Encode(step.Operations[0])
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ func (f *fixture) putRecord(key string, record any) {
 func (f *fixture) laterOperationEnds(id string) {
 	f.t.Helper()
 	f.putRecord(f.keys.Operation(id), operation.New(id, "test", time.Now(), fleet.OperationPurge, []string{"removed"}))
-	f.waitFor("a later operation ends", func() bool { return f.world().Requests[id].Phase == fleet.OperationDone })
+	f.waitFor("a later operation ends", func() bool { return f.world().Operations[id].Phase == fleet.OperationDone })
 }
 
 // serving starts a coordinator with two groups whose agents support users, and marks the groups as serving.
@@ -56,8 +56,8 @@ func TestOversizedStepHalts(t *testing.T) {
 	op := operation.New("r1", "test", time.Now(), fleet.OperationRollout, []string{"g0"})
 	op.Before, op.Rollout = []fleet.GroupSpec{{Name: "g0", Config: largeConfig(200)}}, fleet.Rollout{Deadline: fleet.Duration(time.Hour)}
 	f.putRecord(f.keys.Operation(op.ID), op)
-	f.waitFor("the rollout halts", func() bool { return f.world().Requests[op.ID].Halted })
-	if waits := f.world().Requests[op.ID].Waits; !strings.Contains(waits, "too large for Consul") || !strings.Contains(waits, shrinkAdvice) {
+	f.waitFor("the rollout halts", func() bool { return f.world().Operations[op.ID].Halted })
+	if waits := f.world().Operations[op.ID].Waits; !strings.Contains(waits, "too large for Consul") || !strings.Contains(waits, shrinkAdvice) {
 		t.Errorf("it reports %q", waits)
 	}
 	f.laterOperationEnds("r2")
@@ -81,7 +81,7 @@ func TestOversizedGoalBlocksOnlyItsGroup(t *testing.T) {
 	op.Phase = fleet.OperationAccepting
 	f.putRecord(f.keys.Operation(op.ID), op)
 	f.waitFor("the operation of the second group halts", func() bool {
-		return strings.Contains(f.world().Requests[op.ID].Waits, "halted: with group g1, the goal of node n0 would be too large")
+		return strings.Contains(f.world().Operations[op.ID].Waits, "halted: with group g1, the goal of node n0 would be too large")
 	})
 	f.laterOperationEnds("r2")
 	rec.Spec.Groups = groups(3, 2)

@@ -54,7 +54,7 @@ func (ss *secretStore) Of(group string) (fleet.Secret, error) {
 	}
 	key := ss.t.keys.Secret(group)
 	s, err := records.Decode[fleet.Secret](key, ss.byKey[key])
-	if err == nil && len(s.Machines) > 0 { // its next version has to be signed
+	if err == nil && len(s.KeyNodes) > 0 { // its next version has to be signed
 		err = ss.Holds(s.Recipient)
 	}
 	return s, err
@@ -82,7 +82,7 @@ func (ss *secretStore) Reseal(s fleet.Secret, recipient string) (fleet.Secret, e
 	if err := ss.Holds(recipient); err != nil {
 		return s, err
 	}
-	key := ss.t.key.For(recipient).ForNodes(s.Machines)
+	key := ss.t.key.For(recipient).ForNodes(s.KeyNodes)
 	var errs [4]error
 	for i, sealed := range []*string{&s.Sealed, &s.Next, &s.Former, &s.Sentinel} {
 		*sealed, errs[i] = key.Reencrypt(*sealed)
@@ -109,7 +109,7 @@ func (ss *secretStore) Signed(s fleet.Secret) bool {
 // added anything.
 func (t *term) sealForNodes(state fleet.State, s fleet.Secret) (fleet.Secret, error) {
 	s.Signature = ""
-	if len(s.Machines) == 0 && !rotation.AnyOwnKey(state) || !t.key.Holds(s.Recipient) {
+	if len(s.KeyNodes) == 0 && !rotation.AnyOwnKey(state) || !t.key.Holds(s.Recipient) {
 		return s, nil
 	}
 	s, err := (&secretStore{t: t}).Reseal(s, s.Recipient)

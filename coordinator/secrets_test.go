@@ -25,17 +25,17 @@ func TestSecretsAreSignedWhereMachinesHaveKeys(t *testing.T) {
 	ss, sec := newVault()
 	sec = errtest.Value(ss.Sign(sec, false))
 	sec.TLS.Life, sec.TLS.Clients = fleet.DefaultCertificateLife, []fleet.ClientCertificate{{Ends: time.Now()}}
-	keyed := fleet.State{Groups: map[string]fleet.Group{"other": {Machines: []string{"n9"}}}}
+	keyed := fleet.State{Groups: map[string]fleet.Group{"other": {KeyNodes: []string{"n9"}}}}
 	if !ss.Signed(errtest.Value(ss.t.sealForNodes(keyed, sec))) {
 		t.Error("it is not signed alongside a group with such machines")
 	}
-	sec.Machines = []string{"n1"}
+	sec.KeyNodes = []string{"n1"}
 	written := errtest.Value(records.Decode[fleet.Secret](fleet.KeysOf("shop").Secret("main"), errtest.Value(records.Encode(errtest.Value(ss.t.sealForNodes(fleet.State{}, sec))))))
 	forged := written
 	if forged.Sealed = sec.Sealed; !ss.Signed(written) || ss.Signed(forged) {
 		t.Errorf("signed as written: %v, with another sealed text: %v", ss.Signed(written), ss.Signed(forged))
 	}
-	if written.Machines = nil; errtest.Value(ss.t.sealForNodes(fleet.State{}, written)).Signature != "" {
+	if written.KeyNodes = nil; errtest.Value(ss.t.sealForNodes(fleet.State{}, written)).Signature != "" {
 		t.Error("it is signed in a fleet without such machines")
 	}
 }

@@ -166,7 +166,7 @@ func (t *term) submitReplacement(ctx context.Context, entries []consul.Entry, c 
 	if err != nil {
 		return err
 	}
-	audit := fleet.Audit{ID: t.newID(), At: t.now(), Who: "replace_after", From: t.name, Via: "coordinator", Verb: "node remove",
+	audit := fleet.Audit{ID: t.newID(), At: t.now(), Who: "replace_after", From: t.name, Via: "coordinator", Name: "node remove",
 		Args: []string{c.Node}, Groups: c.GroupNames()[:min(len(c.Groups), maxAuditGroups)]}
 	what, edit := "removing node "+c.Node, "remove it from"
 	if r.With != "" {

@@ -84,8 +84,8 @@ func (t *term) decisionOps(state fleet.State, g fleet.Group, events []fleet.Even
 		sec, err = t.withIssuer(state, &g, sec)
 	}
 	if err == nil {
-		sec.Machines = rotation.Machines(state, g.Name)
-		g.Machines = sec.Machines
+		sec.KeyNodes = rotation.KeyNodes(state, g.Name)
+		g.KeyNodes = sec.KeyNodes
 		sec, err = t.sealForNodes(state, sec)
 	}
 	if err != nil {

@@ -323,7 +323,7 @@ func TestAPlanUponGroupsThatAreGone(t *testing.T) {
 	t.Run("changed", func(t *testing.T) {
 		begun(t, func(ctx context.Context, f *fixture, wr *writer) error {
 			g, saved := f.world().Groups["g0"], f.server.Snapshot()
-			g.Looking, g.Phase = "", fleet.PhaseServing
+			g.WhyWaiting, g.Phase = "", fleet.PhaseServing
 			b, err := records.Encode(g)
 			if err != nil {
 				return err
@@ -504,7 +504,7 @@ func TestWritesOfManyEvents(t *testing.T) {
 		}
 		return nil
 	})
-	if done := f.world().Requests[op.ID]; done.Phase != fleet.OperationDone || f.events("completed (operation r)") != len(op.Groups) {
+	if done := f.world().Operations[op.ID]; done.Phase != fleet.OperationDone || f.events("completed (operation r)") != len(op.Groups) {
 		t.Errorf("%d events tell of %d groups; the request is %+v", f.events("completed (operation r)"), len(op.Groups), done)
 	}
 }

@@ -48,8 +48,8 @@ type Options struct {
 	Etc string
 	// Force backs up and replaces conflicting files.
 	Force bool
-	// Tell, if set, receives the Consul errors that Prepare retries.
-	Tell func(error)
+	// OnRetry, if set, receives the Consul errors that Prepare retries.
+	OnRetry func(error)
 	// Loopback permits a loopback address, which no other node could reach.
 	Loopback bool
 }
@@ -135,7 +135,7 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 		steps = append(steps, p.proxySettings, p.checkProxyNameFree, p.proxyRoutes)
 	}
 	for _, step := range steps {
-		if err := consul.WithRetry(ctx, o.Tell, step); err != nil {
+		if err := consul.WithRetry(ctx, o.OnRetry, step); err != nil {
 			return nil, err
 		}
 	}

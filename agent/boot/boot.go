@@ -46,8 +46,8 @@ type Options struct {
 	Wait time.Duration
 	// Stops tells Yield that the server gets SIGTERM as soon as it returns.
 	Stops bool
-	// Tell is called with each new reason why the instance stays down.
-	Tell func(Held)
+	// OnHeld is called with each new reason why the instance stays down.
+	OnHeld func(Held)
 	// Hook is called at each labelled effect. It is nil in production.
 	Hook effect.Hook
 	// The simulation replaces these. Nil means the host's network, engine.Find and the kernel
@@ -149,8 +149,8 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 		} else {
 			ready = nil
 		}
-		if *held != last && o.Tell != nil {
-			o.Tell(*held)
+		if *held != last && o.OnHeld != nil {
+			o.OnHeld(*held)
 		}
 		last = *held
 		if ready == nil { // otherwise the start is already recorded
@@ -241,8 +241,8 @@ func (n nodeState) replay(ctx context.Context, o Options, effects effect.Runner,
 	for slow := time.After(time.Second); ; {
 		select {
 		case <-slow:
-			if o.Tell != nil {
-				o.Tell(Held{Instance: o.Instance, Rule: converge.RuleReplaying, Reason: converge.ReasonReplaying})
+			if o.OnHeld != nil {
+				o.OnHeld(Held{Instance: o.Instance, Rule: converge.RuleReplaying, Reason: converge.ReasonReplaying})
 			}
 		case e := <-done:
 			if e.What == "" {

@@ -147,7 +147,7 @@ func TestSurveyOfOwnUnits(t *testing.T) {
 			found, err := Surveyor{Host: "127.0.0.1", DataDir: t.TempDir(), Defaults: none, Seeds: none, Digest: func(secret.Password) string { return "" },
 				Network: redis.Network{Timeout: waittest.Limit},
 				Units:   func(context.Context, ...string) ([]systemd.Unit, error) { return units, nil },
-				Judge: func(_ context.Context, _ string, _ fleet.Directives) (engine.Verdict, error) {
+				Validate: func(_ context.Context, _ string, _ fleet.Directives) (engine.Verdict, error) {
 					return engine.Verdict{}, nil
 				},
 			}.Survey(t.Context())

@@ -47,8 +47,8 @@ func TestServersInOneDirectory(t *testing.T) {
 			none := func(context.Context, string) (map[string]string, error) { return nil, nil }
 			s := Surveyor{Host: "127.0.0.1", DataDir: t.TempDir(), Defaults: none, Seeds: none,
 				Digest: func(secret.Password) string { return "" }, Network: redis.Network{Timeout: waittest.Limit},
-				Units: func(context.Context, ...string) ([]systemd.Unit, error) { return units, nil },
-				Judge: func(context.Context, string, fleet.Directives) (engine.Verdict, error) { return engine.Verdict{}, nil }}
+				Units:    func(context.Context, ...string) ([]systemd.Unit, error) { return units, nil },
+				Validate: func(context.Context, string, fleet.Directives) (engine.Verdict, error) { return engine.Verdict{}, nil }}
 			for _, u := range errtest.Value(s.Survey(t.Context())) {
 				if strings.Contains(fmt.Sprint(u.Refused), "also stores its data") != tc.refused {
 					t.Errorf("%s: refusals: %q", u.Unit, u.Refused)

@@ -54,7 +54,7 @@ func surveyUnits(t *testing.T, key secret.Key, units ...systemd.Unit) []fleet.Un
 		Units:    func(context.Context, ...string) ([]systemd.Unit, error) { return units, nil },
 		Defaults: none, Seeds: none, Digest: key.Digest, Shared: func(fleet.Addr) bool { return false },
 		Seal: func(p secret.Password) (string, error) { return secret.Encrypt(key.Recipient(), p) },
-		Judge: func(_ context.Context, _ string, own fleet.Directives) (engine.Verdict, error) {
+		Validate: func(_ context.Context, _ string, own fleet.Directives) (engine.Verdict, error) {
 			v := engine.Verdict{Settings: map[string]engine.Setting{}}
 			for name, values := range own {
 				v.Settings[name] = engine.Setting{Value: strings.Join(values, " ")}

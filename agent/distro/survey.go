@@ -49,8 +49,8 @@ type Surveyor struct {
 	// Defaults returns the engine's default settings, and Seeds the normalized values of redfleet's
 	// template.
 	Defaults, Seeds func(ctx context.Context, engine string) (map[string]string, error)
-	// Judge validates a config with the engine.
-	Judge func(ctx context.Context, engine string, config fleet.Directives) (engine.Verdict, error)
+	// Validate validates a config with the engine.
+	Validate func(ctx context.Context, engine string, config fleet.Directives) (engine.Verdict, error)
 }
 
 // Survey returns an entry for each running unmanaged unit. It returns an error only if the systemd
@@ -189,7 +189,7 @@ func (s Surveyor) server(ctx context.Context, set settings, u *fleet.Unmanaged) 
 		maps.Copy(own, moduleSettings(set.lines, live, defaults))
 		own = own.WithModules(modules)
 	}
-	verdict, err := s.Judge(ctx, u.Engine, own)
+	verdict, err := s.Validate(ctx, u.Engine, own)
 	if err != nil {
 		return err
 	}

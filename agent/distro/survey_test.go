@@ -126,8 +126,8 @@ func TestTheServersDirectory(t *testing.T) {
 	redistest.Start(t, conf, u.Addr.String(), "")
 	none := func(context.Context, string) (map[string]string, error) { return nil, nil }
 	s := Surveyor{Host: "127.0.0.1", DataDir: t.TempDir(), Defaults: none, Seeds: none, Digest: func(secret.Password) string { return "" },
-		Network: redis.Network{Timeout: waittest.Limit},
-		Judge:   func(context.Context, string, fleet.Directives) (engine.Verdict, error) { return engine.Verdict{}, nil }}
+		Network:  redis.Network{Timeout: waittest.Limit},
+		Validate: func(context.Context, string, fleet.Directives) (engine.Verdict, error) { return engine.Verdict{}, nil }}
 	errtest.Must(t, s.server(t.Context(), settings{dir: "./no-such-folder"}, &u))
 	if why := strings.Join(u.Refused, "; "); u.Dir != dir || strings.Contains(why, "can be moved") {
 		t.Errorf("its directory is %s, want %s; refused: %s", u.Dir, dir, why)

@@ -42,7 +42,7 @@ type Options struct {
 // spec file is unusable; other errors are stored in the Input. close closes the agent's Consul
 // connections.
 func Assemble(ctx context.Context, o Options) (in *Input, close func(), err error) {
-	in = &Input{ConfigFile: o.ConfigFile, Peers: o.Peers, Listen: o.Listen, Systemd: systemd.Version, WorldErr: o.ReaderErr}
+	in = &Input{ConfigFile: o.ConfigFile, Peers: o.Peers, Listen: o.Listen, Systemd: systemd.Version, StateErr: o.ReaderErr}
 	if o.Agent != nil {
 		in.Config = o.Agent.WithDefaults()
 	} else {
@@ -130,33 +130,33 @@ func (in *Input) connect(o Options) (reader *consul.Client, closeOwn func()) {
 
 func (in *Input) load(ctx context.Context, reader *consul.Client) {
 	switch {
-	case in.WorldErr != nil:
+	case in.StateErr != nil:
 	case in.Config.Fleet == "":
-		in.WorldErr = errors.New("the fleet is unknown; specify it with --fleet")
+		in.StateErr = errors.New("the fleet is unknown; specify it with --fleet")
 	case reader == nil:
-		in.WorldErr = in.ConsulErr
+		in.StateErr = in.ConsulErr
 	default:
 		state, err := records.LoadState(ctx, reader, in.Config.Fleet, in.now(), false)
 		if err != nil {
-			in.WorldErr = err
+			in.StateErr = err
 			return
 		}
-		in.World = &state
+		in.State = &state
 	}
 }
 
 // plan sets in.Plan from the first available of spec, the spec in Consul and the goal on disk.
 func (in *Input) plan(spec *fleet.Spec, file string) {
 	source := file
-	if spec == nil && in.World != nil && in.World.Spec != nil {
-		spec, source = &in.World.Spec.Spec, "the spec in Consul"
+	if spec == nil && in.State != nil && in.State.Spec != nil {
+		spec, source = &in.State.Spec.Spec, "the spec in Consul"
 	}
 	if spec != nil {
 		in.Plan = OfSpec(source, *spec, in.Config.Node, in.addresses())
-		if in.World != nil {
-			in.Plan.Hostname = hostnameIn(in.World.Goals[in.Config.Node])
+		if in.State != nil {
+			in.Plan.Hostname = hostnameIn(in.State.Goals[in.Config.Node])
 			for n, i := range in.Plan.Instances {
-				if rec, exists := in.World.Groups[i.Group]; exists && in.World.ChosenMemory(rec) == 0 {
+				if rec, exists := in.State.Groups[i.Group]; exists && in.State.ChosenMemory(rec) == 0 {
 					in.Plan.Instances[n].GetsLimit = false
 				}
 			}
@@ -169,8 +169,8 @@ func (in *Input) plan(spec *fleet.Spec, file string) {
 		in.PlanErr = err
 	case found:
 		in.Plan = OfGoal(goal)
-	case in.WorldErr != nil:
-		in.PlanErr = fmt.Errorf("cannot read a spec from Consul (%w), and this node has no goal yet", in.WorldErr)
+	case in.StateErr != nil:
+		in.PlanErr = fmt.Errorf("cannot read a spec from Consul (%w), and this node has no goal yet", in.StateErr)
 	default:
 		in.PlanErr = errors.New("Consul has no spec for this fleet yet")
 	}
@@ -179,8 +179,8 @@ func (in *Input) plan(spec *fleet.Spec, file string) {
 // addresses returns the nodes' reported addresses, overridden by in.Peers.
 func (in *Input) addresses() map[string]string {
 	out := map[string]string{}
-	if in.World != nil {
-		for node, r := range in.World.Reports {
+	if in.State != nil {
+		for node, r := range in.State.Reports {
 			if r.Report.Address != "" {
 				out[node] = r.Report.Address
 			}

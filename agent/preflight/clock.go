@@ -81,12 +81,12 @@ func (in *Input) clockOf(ctx context.Context, client *http.Client, node, at stri
 		return f
 	}
 	f.why = err.Error()
-	if in.World == nil {
+	if in.State == nil {
 		return f
 	}
-	if r, found := in.World.Reports[node]; found && r.Alive && !r.Report.At.IsZero() {
+	if r, found := in.State.Reports[node]; found && r.Alive && !r.Report.At.IsZero() {
 		// The report was written before it was read, and at most reportEvery before.
-		f.ahead = r.Report.At.Sub(in.World.Now) + reportEvery/2
+		f.ahead = r.Report.At.Sub(in.State.Now) + reportEvery/2
 		f.bound = reportEvery / 2
 	}
 	return f

@@ -82,7 +82,7 @@ func TestClockOfReports(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			in := &Input{Config: config(), Plan: peers(Peer{Node: "n2", Host: "127.0.0.2", Ports: []int{6379}})}
 			in.Config.HTTP = fmt.Sprintf("127.0.0.1:%d", closedPort(t, "127.0.0.2"))
-			in.World = &fleet.State{Now: now, Reports: map[string]fleet.ReportRecord{"n2": {Alive: c.alive, Report: fleet.Report{At: c.at}}}}
+			in.State = &fleet.State{Now: now, Reports: map[string]fleet.ReportRecord{"n2": {Alive: c.alive, Report: fleet.Report{At: c.at}}}}
 			if f := runOne(t.Context(), t, "clock", in); f.Status != c.want {
 				t.Errorf("%+v; want %s", f, c.want)
 			}

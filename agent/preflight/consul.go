@@ -41,14 +41,14 @@ func checkConsul(in *Input, f consulFact) Finding {
 		return warn(upgrade, "%v", f.tooOld)
 	case f.tooOld != nil:
 		return fail(upgrade, "%v", f.tooOld)
-	case in.World != nil:
+	case in.State != nil:
 		return ok("%s is reachable; its leader is %s", in.Config.Consul.Address, f.leader)
-	case errors.Is(in.WorldErr, consul.ErrDenied):
+	case errors.Is(in.StateErr, consul.ErrDenied):
 		// This is expected: an agent's token may not read other nodes' reports.
 		return ok("%s is reachable; its leader is %s. This token cannot read other nodes' reports: pass a viewer token with --token-file to check more",
 			in.Config.Consul.Address, f.leader)
 	}
-	return warn("see the error", "%s is reachable, but the fleet's records cannot be read: %v", in.Config.Consul.Address, in.WorldErr)
+	return warn("see the error", "%s is reachable, but the fleet's records cannot be read: %v", in.Config.Consul.Address, in.StateErr)
 }
 
 // permissionsFact lists the permissions that the agent's token lacks.

@@ -80,12 +80,12 @@ func checkEngines(in *Input, facts []engineFact) Finding {
 
 // otherVersions lists the peers whose engine has a different minor version (hazard D7).
 func (in *Input) otherVersions(facts []engineFact) string {
-	if in.World == nil {
+	if in.State == nil {
 		return ""
 	}
 	var other []string
 	for _, node := range in.peerNodes() {
-		for _, e := range in.World.Reports[node].Report.Engines {
+		for _, e := range in.State.Reports[node].Report.Engines {
 			for _, f := range facts {
 				if f.name == e.Name && f.version == "" && e.Problem == "" &&
 					fleet.SeriesNumber(e.Version) != fleet.SeriesNumber(f.found.Version.String()) {

@@ -58,17 +58,17 @@ func checkFleetID(in *Input, f fleetFacts) Finding {
 	if f.fleetID == "" && len(f.dirs) == 0 {
 		return ok("no redfleet state on this disk")
 	}
-	if in.World == nil {
+	if in.State == nil {
 		return in.unread()
 	}
-	if c := in.World.Control; c != nil && f.fleetID != "" && c.FleetID != f.fleetID {
+	if c := in.State.Control; c != nil && f.fleetID != "" && c.FleetID != f.fleetID {
 		return fail(fmt.Sprintf("restore the correct Consul data; or, to join this node to %s again and keep its data, move %s away",
 			in.Config.Fleet, in.Config.StateDir),
 			"this disk belongs to fleet %s, but Consul has fleet %s under the name %s", f.fleetID, c.FleetID, in.Config.Fleet)
 	}
 	var foreign, unknown []string
 	for _, d := range f.dirs {
-		g, known := in.World.Groups[d.group]
+		g, known := in.State.Groups[d.group]
 		path := filepath.Join(in.Config.DataDir, string(d.id))
 		switch {
 		case known && d.groupID != "" && g.ID != d.groupID:

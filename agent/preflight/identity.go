@@ -34,7 +34,7 @@ func checkMachineID(in *Input, f identityFacts) Finding {
 	if f.machineID == "" || f.machineID == "uninitialized" {
 		return fail("generate one with systemd-machine-id-setup", "/etc/machine-id is empty")
 	}
-	if in.World == nil {
+	if in.State == nil {
 		return in.unread()
 	}
 	var same []string
@@ -53,7 +53,7 @@ func checkMachineID(in *Input, f identityFacts) Finding {
 
 // checkNodeName looks for another host with this node's name or address (hazard M4).
 func checkNodeName(in *Input, f identityFacts) Finding {
-	if in.World == nil {
+	if in.State == nil {
 		return in.unread()
 	}
 	for node, r := range in.others() {
@@ -61,7 +61,7 @@ func checkNodeName(in *Input, f identityFacts) Finding {
 			return fail("give one of the two another address in agent.toml", "%s and %s both report the address %s", in.Config.Node, node, in.Config.Address)
 		}
 	}
-	r, found := in.World.Reports[in.Config.Node]
+	r, found := in.State.Reports[in.Config.Node]
 	theirs := r.Report
 	switch {
 	case !found || theirs.Node == "":
@@ -82,7 +82,7 @@ func checkNodeName(in *Input, f identityFacts) Finding {
 
 // others returns the reports of all other nodes.
 func (in *Input) others() map[string]fleet.ReportRecord {
-	out := maps.Clone(in.World.Reports)
+	out := maps.Clone(in.State.Reports)
 	delete(out, in.Config.Node)
 	return out
 }

@@ -81,7 +81,7 @@ func TestNames(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			in := &Input{Config: config(), Plan: peers(Peer{Node: "n2", Ports: []int{1}}), Resolver: dns,
-				World: reported("n2", true, fleet.Report{Hostname: c.peer, Address: "10.0.0.2"})}
+				State: reported("n2", true, fleet.Report{Hostname: c.peer, Address: "10.0.0.2"})}
 			in.Plan.Names, in.Config.AnnounceHostname = true, c.own
 			if f := runOne(t.Context(), t, "names", in); f.Status != c.want || !strings.Contains(f.Found+f.Do, c.seen) {
 				t.Errorf("%s: %+v; want %s with %q", name, f, c.want, c.seen)

@@ -37,9 +37,9 @@ type Input struct {
 	// Consul uses the agent's token. It is nil if creating the client failed with ConsulErr.
 	Consul    Consul
 	ConsulErr error
-	// World holds the fleet's records. It is nil if WorldErr is set.
-	World    *fleet.State
-	WorldErr error
+	// State holds the fleet's records. It is nil if WorldErr is set.
+	State    *fleet.State
+	StateErr error
 
 	// Systemd returns the running systemd's version, such as "252.30-1~deb12u2".
 	Systemd func(ctx context.Context) (string, error)

@@ -70,7 +70,7 @@ func runCases(t *testing.T, name string, cases map[string]fileCase) {
 	t.Helper()
 	for label, c := range cases {
 		t.Run(label, func(t *testing.T) {
-			in := &Input{Root: machine(t, c.files), Config: config(), Plan: c.plan, World: c.state}
+			in := &Input{Root: machine(t, c.files), Config: config(), Plan: c.plan, State: c.state}
 			if c.config != nil {
 				c.config(&in.Config)
 			}

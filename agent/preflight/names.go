@@ -55,11 +55,11 @@ func (in *Input) announced() []nameFact {
 		return nil
 	}
 	facts := []nameFact{{node: in.Config.Node, name: own, want: in.Config.Address}}
-	if in.World == nil {
+	if in.State == nil {
 		return facts
 	}
 	for _, node := range in.peerNodes() {
-		if r := in.World.Reports[node].Report; r.Hostname != "" {
+		if r := in.State.Reports[node].Report; r.Hostname != "" {
 			facts = append(facts, nameFact{node: node, name: r.Hostname, want: r.Address})
 		}
 	}

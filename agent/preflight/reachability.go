@@ -114,10 +114,10 @@ const (
 )
 
 func (in *Input) reported(node string) presence {
-	if in.World == nil {
+	if in.State == nil {
 		return unanswered
 	}
-	r, found := in.World.Reports[node]
+	r, found := in.State.Reports[node]
 	switch {
 	case !found:
 		return unanswered

@@ -67,7 +67,7 @@ func TestSilence(t *testing.T) {
 		"one port, and gone":                    {world(false), []portProbe{quiet, other}, Error, "a firewall"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			in := &Input{Plan: peers(Peer{Node: "n2", Host: "10.0.0.2", Ports: []int{6379}}), World: c.state}
+			in := &Input{Plan: peers(Peer{Node: "n2", Host: "10.0.0.2", Ports: []int{6379}}), State: c.state}
 			in.Unattended = strings.Contains(name, "an agent asks")
 			if f := checkReachable(in, c.probes); f.Status != c.want || !strings.Contains(f.Found, c.seen) {
 				t.Errorf("%+v; want %s with %q", f, c.want, c.seen)

@@ -47,7 +47,7 @@ func OpenSecret(key secret.Key, sec fleet.Secret) (p Passwords, err error) {
 	if err == nil && sec.Users != nil {
 		p.OfUsers, err = openUsers(key, sec)
 	}
-	if node := key.Node(); err != nil && node != "" && !slices.Contains(sec.Machines, node) {
+	if node := key.Node(); err != nil && node != "" && !slices.Contains(sec.KeyNodes, node) {
 		err = fmt.Errorf("%w; no coordinator has encrypted it for the node key of %s yet", err, node)
 	}
 	if err != nil {

@@ -136,7 +136,7 @@ func TestNotSealedForAMachineYet(t *testing.T) {
 		named    string
 		reported bool
 	}{{own, "n2", true}, {own, "n1", false}, {fleets, "n2", false}} {
-		_, err := state.OpenSecret(c.key, fleet.Secret{Sealed: "damaged", Machines: []string{c.named}})
+		_, err := state.OpenSecret(c.key, fleet.Secret{Sealed: "damaged", KeyNodes: []string{c.named}})
 		if err == nil || strings.Contains(err.Error(), "no coordinator has encrypted it") != c.reported {
 			t.Errorf("the key of %q, a secret for %s: %v", c.key.Node(), c.named, err)
 		}

@@ -148,7 +148,7 @@ func TestAPIOfALab(t *testing.T) {
 	entries := decoded[audit.Log](t, text).Entries
 	var got []string
 	for _, a := range entries {
-		got = append(got, fmt.Sprintf("%s by %s, seen by %q, %d operation", a.Verb, a.Via, a.Witness, len(a.Operations)))
+		got = append(got, fmt.Sprintf("%s by %s, seen by %q, %d operation", a.Name, a.Via, a.Witness, len(a.Operations)))
 	}
 	if diff := cmp.Diff([]string{
 		`failover by command line, seen by "c1", 1 operation`, `apply by command line, seen by "c1", 1 operation`, `credentials rotate by command line, seen by "c1", 1 operation`,
@@ -170,7 +170,7 @@ func TestACallLeavesNothing(t *testing.T) {
 	t.Parallel()
 	out := &bytes.Buffer{}
 	kept := weak.Make(out)
-	status := newApp().Verbs(cmdutil.Coordinator{})[0]
+	status := newApp().APICommands(cmdutil.Coordinator{})[0]
 	t.Cleanup(func() { runtime.KeepAlive(status) })
 	if end := status.Handle(t.Context(), api.Call{Fleet: "shop", Client: newSite(t).client, Out: out, Err: io.Discard}); end.Exit != exitGood || out.Len() == 0 {
 		t.Fatalf("%+v", end)

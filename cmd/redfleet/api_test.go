@@ -18,7 +18,7 @@ func TestOffered(t *testing.T) {
 	t.Parallel()
 	root, app := cli.New(release, io.Discard, io.Discard)
 	var b strings.Builder
-	for _, v := range app.Verbs(cmdutil.Coordinator{}) {
+	for _, v := range app.APICommands(cmdutil.Coordinator{}) {
 		cmd, _, _ := root.Find(strings.Fields(v.Name))
 		if cmd.CommandPath() != "redfleet "+v.Name || (cmd.Flags().Lookup("output") != nil) != (len(v.Documents) > 0) {
 			t.Errorf("%s is %q, and has %d documents", v.Name, cmd.CommandPath(), len(v.Documents))

@@ -169,7 +169,7 @@ func TestInitialMasterAfterAnElectionThatStopped(t *testing.T) {
 	s := newSite(t)
 	applied(s)
 	s.put(s.keys.Group("main"), fleet.Group{Format: fleet.Format, ID: "g", Name: "main", Topology: fleet.Sentinel,
-		Decision: fleet.Decision{Node: "n1"}, Phase: fleet.PhaseStarting, Looking: "say which one counts"})
+		Decision: fleet.Decision{Node: "n1"}, Phase: fleet.PhaseStarting, WhyWaiting: "say which one counts"})
 	s.run("apply", file(t, "spec.toml", shopSpec), "--initial-master", "n2").want(t, exitGood, "n2", "")
 	if got := s.spec().InitialMaster["main"]; got != "n2" {
 		t.Errorf("the answer in Consul is %q", got)

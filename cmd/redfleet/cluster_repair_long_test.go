@@ -154,7 +154,7 @@ func TestClusterChoicesLong(t *testing.T) {
 	n.off(s[1].Servers[1])
 	n.offers("--give-up 2")
 	var report admin.RepairResult
-	if o := n.run("cluster repair main --give-up 2 --yes -o json"); json.Unmarshal([]byte(o.stdout), &report) != nil || o.code != exitGood || len(report.Mended) == 0 {
+	if o := n.run("cluster repair main --give-up 2 --yes -o json"); json.Unmarshal([]byte(o.stdout), &report) != nil || o.code != exitGood || len(report.Repaired) == 0 {
 		t.Fatalf("%+v", o)
 	}
 	n.has(s[0].Servers[1], "b", "1")

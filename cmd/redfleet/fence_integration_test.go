@@ -51,7 +51,7 @@ func TestFenceForce(t *testing.T) {
 		t.Errorf("redis.conf is not that of a master (%v)", err)
 	}
 	log, err := audit.Read(t.Context(), root, "shop")
-	if err != nil || len(log.Entries) != 1 || log.Entries[0].Verb != "fence" || !slices.Equal(log.Entries[0].Groups, []string{"main"}) ||
+	if err != nil || len(log.Entries) != 1 || log.Entries[0].Name != "fence" || !slices.Equal(log.Entries[0].Groups, []string{"main"}) ||
 		!slices.Contains(log.Entries[0].Args, "--force=no-majority") {
 		t.Errorf("the audit log has %+v (%v)", log.Entries, err)
 	}

@@ -33,7 +33,7 @@ func TestAdminCommandsNeedTheKeyWithoutACLs(t *testing.T) {
 	applied(s)
 	address := s.serveAPI()
 	proof := strings.TrimSpace(s.run("key", "proof", "--key", s.keyFile).stdout)
-	for _, v := range newApp().Verbs(cmdutil.Coordinator{}) {
+	for _, v := range newApp().APICommands(cmdutil.Coordinator{}) {
 		for _, wrong := range []string{"", other.key.Proof("shop")} {
 			if v.Needs != rbac.Admin {
 				continue

@@ -19,7 +19,7 @@ func (s *site) history() (lines []string) {
 		s.t.Fatalf("%+v", got)
 	}
 	for _, r := range doc.Revisions {
-		lines = append(lines, fmt.Sprintf("%d %s: %s", r.Number, r.Verb, r.Summary))
+		lines = append(lines, fmt.Sprintf("%d %s: %s", r.Number, r.Command, r.Summary))
 	}
 	return lines
 }

@@ -25,7 +25,7 @@ func TestManyClients(t *testing.T) {
 	s.report("01", "news")
 	began := time.Now()
 	for i, source := range streams {
-		if _, err := source.until(func(p Picture) bool { return p.Events["01"] != nil }); err != nil {
+		if _, err := source.until(func(p Snapshot) bool { return p.Events["01"] != nil }); err != nil {
 			t.Fatalf("stream %d: %v", i, err)
 		}
 	}

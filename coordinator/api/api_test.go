@@ -47,8 +47,8 @@ func newSite(t *testing.T) *site {
 	s := &site{t: t, stand: stand, client: devconsultest.Client(t, consul.Options{Address: addr, Timeout: waittest.Limit})}
 	log, _ := test.NewNullLogger()
 	snapshots := picture.Follow(s.client, "shop")
-	s.server = New(Options{Fleet: "shop", Coordinator: "c1", Client: s.client, Pictures: snapshots, Page: http.NotFoundHandler(), Log: log,
-		Verbs: []Verb{{Verb: rbac.Verb{Name: "do it", Needs: rbac.Operator}, Handle: echo, Params: []Param{
+	s.server = New(Options{Fleet: "shop", Coordinator: "c1", Client: s.client, Snapshots: snapshots, Page: http.NotFoundHandler(), Log: log,
+		Commands: []Command{{Command: rbac.Command{Name: "do it", Needs: rbac.Operator}, Handle: echo, Params: []Param{
 			{Name: "group", Arg: true}, {Name: "node", Arg: true, List: true}, {Name: "yes", Type: "boolean"}, {Name: "skip", List: true}}}}})
 	address := consultest.FreeAddr(t)
 	s.base = "http://" + address
@@ -163,7 +163,7 @@ func TestQuestions(t *testing.T) {
 	errtest.Must(t, err)
 	for answer, want := range map[string]End{"y\n": {}, "n\ny\n": {Exit: 2, Error: "nothing was done"}, "": {Exit: 2, Error: "nothing was done"}} {
 		var out strings.Builder
-		end := client.Follow(t.Context(), s.server.o.Verbs[0], Given{Values: map[string][]string{"group": {"a"}}}, &out, &out, func() (string, error) {
+		end := client.Follow(t.Context(), s.server.o.Commands[0], Given{Values: map[string][]string{"group": {"a"}}}, &out, &out, func() (string, error) {
 			s.server.questions.open.Range(func(q, _ any) bool {
 				if resp := s.do("POST", answersPath+q.(question).id, `{"answer": "y"}`, "X-Consul-Token", "bob"); resp.StatusCode != http.StatusNotFound {
 					t.Errorf("another token has answered: %d", resp.StatusCode)
@@ -178,7 +178,7 @@ func TestQuestions(t *testing.T) {
 	}
 	var long strings.Builder
 	given := Given{Values: map[string][]string{"yes": {"true"}}, Files: map[string]string{"lines": strings.Repeat(".", 20000)}}
-	if end := client.Follow(t.Context(), s.server.o.Verbs[0], given, &long, &long, nil); end != (End{}) || strings.Count(long.String(), "\n") != 20000 {
+	if end := client.Follow(t.Context(), s.server.o.Commands[0], given, &long, &long, nil); end != (End{}) || strings.Count(long.String(), "\n") != 20000 {
 		t.Errorf("of 20,000 lines %d came, and %+v", strings.Count(long.String(), "\n"), end)
 	}
 	left := s.do("POST", "/v1/do/it", "", "Accept", typeLines)
@@ -197,23 +197,23 @@ func (s *site) stream() snapshotSource {
 	return snapshotSource{bufio.NewReader(s.do("GET", "/v1/stream", "").Body)}
 }
 
-func (s snapshotSource) until(enough func(Picture) bool) (Picture, error) {
+func (s snapshotSource) until(enough func(Snapshot) bool) (Snapshot, error) {
 	for began := time.Now(); time.Since(began) < time.Minute; {
 		line, err := s.ReadString('\n')
 		if err != nil {
-			return Picture{}, err
+			return Snapshot{}, err
 		}
-		var got Picture
+		var got Snapshot
 		if data, is := strings.CutPrefix(line, "data: "); is {
 			if err := json.Unmarshal([]byte(data), &got); err != nil || enough(got) {
 				return got, err
 			}
 		}
 	}
-	return Picture{}, context.DeadlineExceeded
+	return Snapshot{}, context.DeadlineExceeded
 }
 
-func (s snapshotSource) want(t *testing.T, enough func(Picture) bool) Picture {
+func (s snapshotSource) want(t *testing.T, enough func(Snapshot) bool) Snapshot {
 	t.Helper()
 	got, err := s.until(enough)
 	errtest.Must(t, err)
@@ -226,11 +226,11 @@ func TestStream(t *testing.T) {
 	s.report("01", "one")
 	s.put(keys.Report("n1"), fleet.Report{Format: fleet.Format, Node: "n1", Address: "10.0.0.11"})
 	source := s.stream()
-	if first := source.want(t, func(Picture) bool { return true }); !first.Whole || first.Events["01"].What != "one" || first.Nodes["n1"].Address != "10.0.0.11" || len(first.Fleet.Failed) != 1 {
+	if first := source.want(t, func(Snapshot) bool { return true }); !first.Whole || first.Events["01"].What != "one" || first.Nodes["n1"].Address != "10.0.0.11" || len(first.Fleet.Failed) != 1 {
 		t.Errorf("the first picture: %+v", first)
 	}
 	s.report("02", "two")
-	if next := source.want(t, func(p Picture) bool { return p.Events != nil }); next.Whole || len(next.Events) != 1 || next.Events["02"].What != "two" || next.Nodes != nil {
+	if next := source.want(t, func(p Snapshot) bool { return p.Events != nil }); next.Whole || len(next.Events) != 1 || next.Events["02"].What != "two" || next.Nodes != nil {
 		t.Errorf("a change: %+v", next)
 	}
 	events := bufio.NewReader(s.do("GET", "/v1/events/stream", "", "Last-Event-ID", "01").Body)
@@ -240,19 +240,19 @@ func TestStream(t *testing.T) {
 	if _, err := s.client.Txn(t.Context(), consul.Delete(keys.Event("01"))); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(map[string]*fleet.Event{"01": nil}, source.want(t, func(p Picture) bool { return p.Events != nil }).Events); diff != "" {
+	if diff := cmp.Diff(map[string]*fleet.Event{"01": nil}, source.want(t, func(p Snapshot) bool { return p.Events != nil }).Events); diff != "" {
 		t.Error(diff)
 	}
 
 	s.stand.SetError(http.StatusInternalServerError)
-	away := source.want(t, func(p Picture) bool { return p.Fleet.Away != "" })
-	later := s.stream().want(t, func(p Picture) bool { return p.Whole })
+	away := source.want(t, func(p Snapshot) bool { return p.Fleet.Away != "" })
+	later := s.stream().want(t, func(p Snapshot) bool { return p.Whole })
 	if later.Fleet.Away == "" || !later.Fleet.AsOf.Equal(away.Fleet.AsOf) || later.Events["02"] == nil {
 		t.Errorf("while Consul is away a new stream begins with %+v; want the picture of %s", later, away.Fleet.AsOf)
 	}
 	s.stand.SetError(0)
 	s.report("03", "three")
-	if back := source.want(t, func(p Picture) bool { return p.Events["03"] != nil }); back.Fleet.Away != "" || !back.Fleet.AsOf.After(away.Fleet.AsOf) {
+	if back := source.want(t, func(p Snapshot) bool { return p.Events["03"] != nil }); back.Fleet.Away != "" || !back.Fleet.AsOf.After(away.Fleet.AsOf) {
 		t.Errorf("after Consul is back: %+v", back.Fleet)
 	}
 }
@@ -269,7 +269,7 @@ func TestOnlyABrowserStartsASnapshotByLoadingThePage(t *testing.T) {
 
 			r := httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil)
 			r.Header.Set("Accept", accept)
-			New(Options{Fleet: "shop", Client: client, Pictures: snapshots, Page: http.NotFoundHandler()}).Handler().ServeHTTP(httptest.NewRecorder(), r)
+			New(Options{Fleet: "shop", Client: client, Snapshots: snapshots, Page: http.NotFoundHandler()}).Handler().ServeHTTP(httptest.NewRecorder(), r)
 			time.Sleep(500 * time.Millisecond)
 			asked := time.Now()
 			if p, err := snapshots.Now(ctx); err != nil || p.AsOf.Before(asked) != early {

@@ -55,7 +55,7 @@ const ViaHeader = "Redfleet-Via"
 // ExitHeader carries the command's exit code.
 const ExitHeader = "Redfleet-Exit"
 
-func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) *Problem {
+func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Command) *Problem {
 	if p := s.authorize(r, c, v, nil); p != nil { // before buffering the body
 		return p
 	}
@@ -74,8 +74,8 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) 
 		return p
 	}
 	call := Call{Values: g.Values, Files: g.Files, Streamed: followed, Fleet: s.o.Fleet, Holder: c.Holder, Via: "api"}
-	if s.o.Pictures != nil && c.Fleet.Covers(rbac.Viewer) {
-		call.Snapshot = s.o.Pictures.Now
+	if s.o.Snapshots != nil && c.Fleet.Covers(rbac.Viewer) {
+		call.Snapshot = s.o.Snapshots.Now
 	}
 	watches := g.isTrue("watch")
 	if watches && !followed {
@@ -103,19 +103,19 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) 
 
 // authorize rejects a call that Consul would deny, and names the missing role. If g is nil or the
 // command has no group parameter, the role in any group is sufficient.
-func (s *Server) authorize(r *http.Request, c caller, v Verb, g *Given) *Problem {
+func (s *Server) authorize(r *http.Request, c caller, v Command, g *Given) *Problem {
 	_, names := v.param("group")
 	var groups []string
 	if g != nil && names {
 		groups = g.Values["group"]
 	} else {
 		for group := range c.Groups {
-			if c.May(v.Verb, group) {
+			if c.May(v.Command, group) {
 				return nil
 			}
 		}
 	}
-	if c.May(v.Verb, groups...) {
+	if c.May(v.Command, groups...) {
 		return nil
 	}
 	where, do := "the whole fleet", fmt.Sprintf("use a token with that role: redfleet role policy %s --create FILE", v.Needs)
@@ -139,7 +139,7 @@ func (s *Server) authorize(r *http.Request, c caller, v Verb, g *Given) *Problem
 	return problemf(status, do, "%s needs %s%s", v.Name, needs, why)
 }
 
-func (s *Server) enter(ctx context.Context, c caller, v Verb, waits bool) (func(), *Problem) {
+func (s *Server) enter(ctx context.Context, c caller, v Command, waits bool) (func(), *Problem) {
 	switch {
 	case !c.Fleet.Covers(v.Needs) && (v.Needs != rbac.Viewer || waits):
 		return s.groupCalls.enter(ctx, "group-scoped commands")

@@ -106,7 +106,7 @@ func (s *Server) authorizedForSnapshot(ctx context.Context, c caller) bool {
 	if c.Accessor == "" {
 		return true
 	}
-	p, err := s.o.Pictures.Now(ctx)
+	p, err := s.o.Snapshots.Now(ctx)
 	return err == nil && p.AsOf.Sub(c.resolvedAt) < 2*reauthorizeInterval
 }
 

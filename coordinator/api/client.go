@@ -76,7 +76,7 @@ func (c *Client) Self(ctx context.Context) (self Self, end End) {
 }
 
 // Follow runs a command remotely and streams its output. It calls ask to answer each prompt.
-func (c *Client) Follow(ctx context.Context, v Verb, g Given, stdout, stderr io.Writer, ask func() (string, error)) End {
+func (c *Client) Follow(ctx context.Context, v Command, g Given, stdout, stderr io.Writer, ask func() (string, error)) End {
 	path, fields := v.Path(), map[string]any{}
 	if v.Method() == http.MethodGet {
 		path += "?" + url.Values(g.Values).Encode()

@@ -72,7 +72,7 @@ func (o *outbox) take() (text []byte, ended bool) {
 }
 
 // follow runs a command interactively and streams its output.
-func (s *Server) follow(w http.ResponseWriter, r *http.Request, c caller, v Verb, call Call) {
+func (s *Server) follow(w http.ResponseWriter, r *http.Request, c caller, v Command, call Call) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	box := &outbox{wake: make(chan struct{}, 1)}

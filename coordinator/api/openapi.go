@@ -16,14 +16,14 @@ import (
 type object = map[string]any
 
 // describe generates the OpenAPI description from the commands and their output types.
-func describe(version string, verbs []Verb) ([]byte, error) {
+func describe(version string, verbs []Command) ([]byte, error) {
 	d := &describer{schemas: object{}}
 	events := func(id, summary, description string, data any) object {
 		return d.operation(id, summary, description, object{typeEvents: object{"schema": d.schema(data)}})
 	}
 	paths := object{
 		"/v1/self":   object{"get": d.operation("self", "Show the caller's identity and permissions", "", d.content(Self{}))},
-		"/v1/stream": object{"get": events("stream", "Stream the fleet's state and its changes", "Server-sent events named picture. The schema describes their data.", Picture{})},
+		"/v1/stream": object{"get": events("stream", "Stream the fleet's state and its changes", "Server-sent events named picture. The schema describes their data.", Snapshot{})},
 		"/v1/events/stream": object{"get": events("events-stream", "Stream events", "Server-sent events named event. Send Last-Event-ID to "+
 			"resume after an event.", fleet.Event{})},
 		answersPath + "{id}": object{"post": with(with(d.operation("answer", "Answer a prompt from a streamed command", "", d.content(struct{}{})),
@@ -65,7 +65,7 @@ func (d *describer) operation(id, summary, description string, content object) o
 	}}
 }
 
-func (d *describer) command(v Verb) object {
+func (d *describer) command(v Command) object {
 	if v.TextByDefault { // generated clients rely on the schema of the default response
 		v.Documents = nil
 		v.Description += "\n\nWith output=json, the response is the command's JSON document instead of text."

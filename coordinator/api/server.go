@@ -30,9 +30,9 @@ import (
 type Options struct {
 	Fleet, Coordinator, Version string
 	// Client is the coordinator's client. Calls reuse its connections with their own tokens.
-	Client   *consul.Client
-	Pictures *picture.Follower
-	Verbs    []Verb
+	Client    *consul.Client
+	Snapshots *picture.Follower
+	Commands  []Command
 	// Key loads the fleet key, of which admins need proof if Consul gives everyone that role. It is nil if the callers are
 	// authenticated before they reach the handler.
 	Key func(context.Context) (secret.Key, error)
@@ -71,7 +71,7 @@ type Server struct {
 func New(o Options) *Server {
 	s := &Server{o: o, crossOrigin: http.NewCrossOriginProtection(), tokens: newTokens(o.Client, o.Fleet), snapshots: &snapshotCache{fleet: o.Fleet, coordinator: o.Coordinator},
 		streams: make(semaphore, maxStreams), reads: make(semaphore, maxReads), watches: make(semaphore, maxWatches), writes: make(semaphore, maxWrites), groupCalls: make(semaphore, maxGroupCalls)}
-	s.openAPI = sync.OnceValues(func() ([]byte, error) { return describe(o.Version, o.Verbs) })
+	s.openAPI = sync.OnceValues(func() ([]byte, error) { return describe(o.Version, o.Commands) })
 	return s
 }
 
@@ -89,7 +89,7 @@ func (s *Server) routes() map[string]route {
 		"/v1/events/stream": {http.MethodGet, s.streamEvents},
 		answersPath:         {http.MethodPost, s.answer},
 	}
-	for _, v := range s.o.Verbs {
+	for _, v := range s.o.Commands {
 		all[v.Path()] = route{v.Method(), func(w http.ResponseWriter, r *http.Request, c caller) *Problem { return s.call(w, r, c, v) }}
 	}
 	return all
@@ -103,7 +103,7 @@ func (s *Server) Handler() http.Handler {
 		if r.URL.Path != "/v1" && !strings.HasPrefix(r.URL.Path, "/v1/") {
 			// A browser requests the stream next; a load balancer's health check does not.
 			if r.URL.Path == "/" && strings.Contains(r.Header.Get("Accept"), "text/html") {
-				s.o.Pictures.Prepare()
+				s.o.Snapshots.Prepare()
 			}
 			s.o.Page.ServeHTTP(w, r)
 			return
@@ -178,8 +178,8 @@ type Self struct {
 func (s *Server) self(w http.ResponseWriter, _ *http.Request, c caller) *Problem {
 	may := func(groups ...string) []string {
 		names := []string{}
-		for _, v := range s.o.Verbs {
-			if c.May(v.Verb, groups...) {
+		for _, v := range s.o.Commands {
+			if c.May(v.Command, groups...) {
 				names = append(names, v.Name)
 			}
 		}

@@ -20,9 +20,9 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
-// Picture is a stream message: a full snapshot if Whole is set, otherwise a delta with null for
+// Snapshot is a stream message: a full snapshot if Whole is set, otherwise a delta with null for
 // removed entries.
-type Picture struct {
+type Snapshot struct {
 	Whole      bool                        `json:"whole,omitempty"`
 	Fleet      Fleet                       `json:"fleet"`
 	Groups     map[string]*Group           `json:"groups,omitempty"`
@@ -57,7 +57,7 @@ type Group struct {
 	// CannotRestart is why a rolling restart would be refused.
 	CannotRestart string `json:"cannot_restart,omitempty"`
 	// Interrupted is the restore or import that left the group with partial data.
-	Interrupted *fleetstatus.Request `json:"interrupted,omitempty"`
+	Interrupted *fleetstatus.Operation `json:"interrupted,omitempty"`
 }
 
 // Node is a node's status and the time of its last update.
@@ -70,7 +70,7 @@ type Node struct {
 }
 
 // fleetSnapshot returns the snapshot for a caller with fleet-wide access.
-func fleetSnapshot(name string, p *picture.Picture) Picture {
+func fleetSnapshot(name string, p *picture.Picture) Snapshot {
 	d := emptySnapshot(p)
 	if p.AsOf.IsZero() {
 		return d
@@ -78,13 +78,13 @@ func fleetSnapshot(name string, p *picture.Picture) Picture {
 	if h := p.Consul; h != nil && p.Away == "" {
 		d.Fleet.ConsulSummary, d.Fleet.ConsulWarnings = fleetstatus.ConsulSummary(*h), fleetstatus.ConsulWarnings(h)
 	}
-	d.Fleet.Halted = fleetstatus.WhyHalted(p.World)
-	d.Fleet.Failed = append(d.Fleet.Failed, fleetstatus.New(p.World, nil).WithBinaries(p.World).Failed()...)
-	d.add(name, p.World, p.Groups, p.Said)
+	d.Fleet.Halted = fleetstatus.WhyHalted(p.State)
+	d.Fleet.Failed = append(d.Fleet.Failed, fleetstatus.New(p.State, nil).WithBinaries(p.State).Failed()...)
+	d.add(name, p.State, p.Groups, p.ReportChanged)
 	for node, n := range d.Nodes {
-		n.Spare = p.World.IsSpare(node)
+		n.Spare = p.State.IsSpare(node)
 	}
-	for _, r := range spare.Status(p.World, "") {
+	for _, r := range spare.Status(p.State, "") {
 		if n := d.Nodes[r.Node]; n != nil {
 			n.Replacement = &r
 		}
@@ -96,15 +96,15 @@ func fleetSnapshot(name string, p *picture.Picture) Picture {
 }
 
 // groupsSnapshot returns a snapshot limited to what the groups' key prefixes in Consul expose.
-func groupsSnapshot(name string, p *picture.Picture, groups []string) Picture {
-	d, parts := emptySnapshot(p), p.World.Parts()
+func groupsSnapshot(name string, p *picture.Picture, groups []string) Snapshot {
+	d, parts := emptySnapshot(p), p.State.Parts()
 	known := parts.Groups()
 	for _, group := range groups {
 		if !slices.Contains(known, group) {
 			continue
 		}
-		state := parts.GroupView(fleet.KeysOf(name), group, "").State(p.World.Now)
-		d.add(name, state, assess.Fleet(state), p.Said)
+		state := parts.GroupView(fleet.KeysOf(name), group, "").State(p.State.Now)
+		d.add(name, state, assess.Fleet(state), p.ReportChanged)
 		for id, e := range p.Events {
 			if visible, ok := e.VisibleTo(group); ok {
 				d.Events[id] = &visible
@@ -114,13 +114,13 @@ func groupsSnapshot(name string, p *picture.Picture, groups []string) Picture {
 	return d
 }
 
-func emptySnapshot(p *picture.Picture) Picture {
-	return Picture{Fleet: Fleet{Leader: p.World.Leader, Coordinators: p.Coordinators, Failed: []fleet.Check{},
+func emptySnapshot(p *picture.Picture) Snapshot {
+	return Snapshot{Fleet: Fleet{Leader: p.State.Leader, Coordinators: p.Coordinators, Failed: []fleet.Check{},
 		AsOf: p.AsOf, Away: p.Away},
 		Groups: map[string]*Group{}, Nodes: map[string]*Node{}, Operations: map[string]*operation.Entry{}, Events: map[string]*fleet.Event{}}
 }
 
-func (p Picture) add(name string, state fleet.State, groups []fleet.Assessment, message map[string]time.Time) {
+func (p Snapshot) add(name string, state fleet.State, groups []fleet.Assessment, message map[string]time.Time) {
 	status := fleetstatus.NewStatus(name, fleetstatus.WithBackups(groups)).WithFleet(state)
 	for _, a := range status.Groups {
 		p.Groups[a.Name] = &Group{Assessment: a, Failed: append([]fleet.Check{}, fleetstatus.Verdict{Checks: a.Checks}.Failed()...)}
@@ -258,7 +258,7 @@ func (s *snapshotCache) get(p *picture.Picture, scope string) *encodedSnapshot {
 }
 
 func (s *snapshotCache) encode(p *picture.Picture, scope string, number uint64) *encodedSnapshot {
-	var d Picture
+	var d Snapshot
 	if scope == "" {
 		d = fleetSnapshot(s.fleet, p)
 	} else {

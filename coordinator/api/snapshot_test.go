@@ -12,7 +12,7 @@ import (
 
 func TestFailedChecksIncludeBinariesAndBackups(t *testing.T) {
 	p := fleetSnapshot("shop", &picture.Picture{AsOf: time.Unix(1, 0),
-		World:  fleet.State{Reports: map[string]fleet.ReportRecord{"n1": {Alive: true, Report: fleet.Report{DeletedBinary: []string{"redfleet-agent"}}}}},
+		State:  fleet.State{Reports: map[string]fleet.ReportRecord{"n1": {Alive: true, Report: fleet.Report{DeletedBinary: []string{"redfleet-agent"}}}}},
 		Groups: []fleet.Assessment{{Name: "main", Backup: &fleet.BackupStatus{Backups: fleet.Backups{Every: fleet.Period(time.Hour), Error: "access denied"}}}}})
 	for name, failed := range map[string][]fleet.Check{fleetstatus.CheckBinaries: p.Fleet.Failed, fleetstatus.CheckBackups: p.Groups["main"].Failed} {
 		if !slices.ContainsFunc(failed, func(c fleet.Check) bool { return c.Name == name }) {

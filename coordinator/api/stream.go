@@ -94,7 +94,7 @@ func (s *Server) next(ctx context.Context, last *picture.Picture) *picture.Pictu
 		ctx, cancel = context.WithTimeout(ctx, streamKeepalive)
 		defer cancel()
 	}
-	if p, err := s.o.Pictures.Next(ctx, last); err == nil {
+	if p, err := s.o.Snapshots.Next(ctx, last); err == nil {
 		return p
 	}
 	return last

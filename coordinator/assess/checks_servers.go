@@ -352,7 +352,7 @@ func (v *view) serversWithOldSettings() []*member {
 	if v.rec == nil || v.rec.Phase != fleet.PhaseServing {
 		return nil // bootstrap uses the current spec
 	}
-	for _, op := range v.fleetState.Requests {
+	for _, op := range v.fleetState.Operations {
 		if slices.Contains(op.Groups, v.g.Name) && isPendingSettingsChange(op, *v.rec) {
 			return live(v.servers)
 		}

@@ -262,7 +262,7 @@ func TestEachCheckFailsAlone(t *testing.T) {
 func TestWhoLacksTheLastSettings(t *testing.T) {
 	t.Parallel()
 	ask := func(state fleet.State, phase fleet.OperationPhase, kind fleet.OperationKind, group string) {
-		state.Requests["r"] = fleet.Operation{ID: "r", Kind: kind, Phase: phase, Groups: []string{"another", group}}
+		state.Operations["r"] = fleet.Operation{ID: "r", Kind: kind, Phase: phase, Groups: []string{"another", group}}
 	}
 	has := func(state fleet.State, change int, nodes ...string) {
 		for _, n := range nodes {
@@ -296,7 +296,7 @@ func TestWhoLacksTheLastSettings(t *testing.T) {
 		"a restart without a change": {func(state fleet.State) {
 			changed(state, "n2")
 			has(state, 2, "n2")
-			state.Requests["r"] = fleet.Operation{ID: "r", Kind: fleet.OperationRollout, Phase: fleet.OperationWaves,
+			state.Operations["r"] = fleet.Operation{ID: "r", Kind: fleet.OperationRollout, Phase: fleet.OperationWaves,
 				Groups: []string{at.Group}, Rollout: fleet.Rollout{Again: true}}
 		}, "n1 and n3 have not been restarted yet"},
 		"for another group":          {func(state fleet.State) { ask(state, fleet.OperationPending, fleet.OperationSettings, "other") }, "none"},
@@ -341,7 +341,7 @@ func TestWhoLacksTheLastSettings(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			state := at.Healthy(fleet.Sentinel, 3)
-			state.Requests = map[string]fleet.Operation{}
+			state.Operations = map[string]fleet.Operation{}
 			c.do(state)
 			a := assess.Group(state, at.Group)
 			if got := check(t, a, assess.CheckDrift); got.Seen != c.seen || got.OK != (c.seen == "none") {
@@ -354,7 +354,7 @@ func TestWhoLacksTheLastSettings(t *testing.T) {
 	}
 	// A premature operation must not keep a group from serving.
 	state := at.Healthy(fleet.Sentinel, 3)
-	state.Requests = map[string]fleet.Operation{}
+	state.Operations = map[string]fleet.Operation{}
 	ask(state, fleet.OperationPending, fleet.OperationSettings, at.Group)
 	at.EditGroup(state, func(g *fleet.Group) { g.Phase = fleet.PhaseVerifying })
 	if a := assess.Group(state, at.Group); !assess.Verified(a) {

@@ -111,7 +111,7 @@ func (v *view) justDemoted(m *member) bool {
 // justLeft reports whether a switchover has just moved the masters off m's node. In a drain, m can stop before its
 // successor reports.
 func (v *view) justLeft(m *member) bool {
-	for _, op := range v.fleetState.Requests {
+	for _, op := range v.fleetState.Operations {
 		moved := op.Phase == fleet.OperationRunning || op.Phase == fleet.OperationDone && !op.Refused
 		if op.Kind == fleet.OperationShardFailover && op.Node == m.node && slices.Contains(op.Groups, v.g.Name) && moved &&
 			v.fleetState.Now.Sub(op.Since) < roleChangeGrace {

@@ -28,7 +28,7 @@ func TestMasterThatStopsAfterItsSwitchover(t *testing.T) {
 		op := fleet.Operation{Kind: fleet.OperationShardFailover, Groups: []string{at.Group}, Node: old.Node,
 			Phase: fleet.OperationDone, Since: state.Now}
 		c.edit(&op)
-		state.Requests = map[string]fleet.Operation{"1": op}
+		state.Operations = map[string]fleet.Operation{"1": op}
 		if a := assess.Group(state, at.Group); a.State != c.want {
 			t.Errorf("%s: the group is %s: %s", name, a.State, a.Reason)
 		}

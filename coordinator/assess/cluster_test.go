@@ -20,7 +20,7 @@ import (
 func crossed() fleet.State { return at.HealthyCluster(3, 3, 1) }
 
 func slotsMove(state fleet.State) {
-	state.Requests["r"] = fleet.Operation{ID: "r", Kind: fleet.OperationReshard, Phase: fleet.OperationMoving, Groups: []string{at.Group}}
+	state.Operations["r"] = fleet.Operation{ID: "r", Kind: fleet.OperationReshard, Phase: fleet.OperationMoving, Groups: []string{at.Group}}
 }
 
 // gap leaves slot 7 unassigned.

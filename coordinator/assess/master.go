@@ -97,7 +97,7 @@ func (v *view) outdatedRole() string {
 			return fmt.Sprintf("%s replicates from the master %s, and has not reported its new role yet", old.node, v.master.node)
 		}
 	}
-	for _, op := range v.fleetState.Requests {
+	for _, op := range v.fleetState.Operations {
 		if v.switchesOver(op) {
 			return health.List(nodesOf(v.claims)) + " are changing roles in a switchover, and the old master has not reported its new role yet"
 		}
@@ -124,7 +124,7 @@ func (v *view) explainSwitchover() string {
 	if v.master != nil && len(v.claims) < 2 {
 		return ""
 	}
-	for _, op := range v.fleetState.Requests {
+	for _, op := range v.fleetState.Operations {
 		// A drill's switchover can complete before the old master's agent reports it.
 		unreported := op.Drill != "" && op.Phase == fleet.OperationDone && !op.Refused && len(v.claims) != 0
 		begun := op.Kind == fleet.OperationFailover && (op.Phase == fleet.OperationRunning || unreported) && slices.Contains(op.Groups, v.g.Name) && v.fleetState.Now.Sub(op.Since) < roleChangeGrace

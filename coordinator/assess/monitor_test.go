@@ -17,7 +17,7 @@ func TestDriftOfChangedSentinelSettings(t *testing.T) {
 			op, s := fleet.Operation{Kind: fleet.OperationReshape, Phase: fleet.OperationPending, Groups: []string{at.Group}}, &state.Spec.Spec.Groups[0].Sentinel
 			s.Quorum = 3
 			edit(&op, s)
-			state.Requests["r"] = op
+			state.Operations["r"] = op
 		}
 	}
 	const all = "n1, n2 and n3"

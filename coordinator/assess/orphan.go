@@ -36,7 +36,7 @@ func orphans(state fleet.State, spec []string) []string {
 
 // justRemoved reports whether a group was removed so recently that reports may still show it.
 func justRemoved(state fleet.State, name string) bool {
-	for _, op := range state.Requests {
+	for _, op := range state.Operations {
 		down := op.Kind == fleet.OperationRemove || op.Kind == fleet.OperationRemake
 		if down && op.Phase == fleet.OperationDone && !op.Refused && slices.Contains(op.Groups, name) && state.Now.Sub(op.Since) < linkLossGrace {
 			return true

@@ -86,7 +86,7 @@ func TestAGroupThatIsTakenDown(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			state := at.Healthy(fleet.Sentinel, 3)
-			state.Spec.Spec.Groups, state.Requests = nil, map[string]fleet.Operation{"r1": c.op}
+			state.Spec.Spec.Groups, state.Operations = nil, map[string]fleet.Operation{"r1": c.op}
 			if a := assess.Fleet(state)[0]; !strings.HasPrefix(a.Reason, c.message) {
 				t.Errorf("the reason is %q, want %q", a.Reason, c.message)
 			}
@@ -102,7 +102,7 @@ func TestAGroupThatIsJustGone(t *testing.T) {
 			state := at.Healthy(fleet.Sentinel, 3)
 			state.Spec.Spec.Groups = nil
 			clear(state.Groups)
-			state.Requests["r1"] = fleet.Operation{Kind: kind, Groups: []string{at.Group}, Phase: fleet.OperationDone, Since: state.Now.Add(-ago)}
+			state.Operations["r1"] = fleet.Operation{Kind: kind, Groups: []string{at.Group}, Phase: fleet.OperationDone, Since: state.Now.Add(-ago)}
 			if got := assess.Fleet(state); len(got) != want {
 				t.Errorf("%s, %s ago: %v", kind, ago, got)
 			}

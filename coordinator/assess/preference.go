@@ -72,7 +72,7 @@ func describeReturn(p fleet.Preference, attempts int, now time.Time) string {
 // whyNoReturn returns what in the group prevents a return to any node, or "".
 func whyNoReturn(state fleet.State, g fleet.GroupSpec, a fleet.Assessment) string {
 	var open []string
-	for id, op := range state.Requests {
+	for id, op := range state.Operations {
 		onMember := len(op.Groups) == 0 && slices.Contains(g.AllNodes(), op.Node)
 		if op.Phase != fleet.OperationDone && (slices.Contains(op.Groups, g.Name) || op.Into == g.Name || onMember) {
 			open = append(open, id)

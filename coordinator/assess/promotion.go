@@ -133,7 +133,7 @@ func (v *view) slotsAreOpen(s shard, master *member) bool {
 		return r != nil && r.Redis != nil && r.Redis.Cluster != nil && len(r.Redis.Cluster.Open) > 0
 	}
 	involves := func(m fleet.SlotMove) bool { return m.From == s.Number || m.To == s.Number }
-	for _, op := range v.fleetState.Requests {
+	for _, op := range v.fleetState.Operations {
 		betweenJobs := op.Paused != "" && op.Cluster.Failures == 0
 		if op.Phase == fleet.OperationMoving && !betweenJobs && slices.Contains(op.Groups, v.g.Name) &&
 			slices.ContainsFunc(op.Cluster.Moves, involves) {

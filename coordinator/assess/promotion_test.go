@@ -17,7 +17,7 @@ func TestPromoteAfter(t *testing.T) {
 	_, master, replica := at.ColdStart(0)
 	other := func(s fleet.State) fleet.ShardMember { return at.ShardMember(s, 2, 0) }
 	moves := func(s fleet.State, to int, paused string) {
-		s.Requests["r"] = fleet.Operation{Kind: fleet.OperationReshard, Phase: fleet.OperationMoving, Groups: []string{at.Group},
+		s.Operations["r"] = fleet.Operation{Kind: fleet.OperationReshard, Phase: fleet.OperationMoving, Groups: []string{at.Group},
 			Paused: paused, Cluster: fleet.ClusterOperation{Moves: []fleet.SlotMove{{From: 2, To: to}}}}
 	}
 	for name, c := range map[string]struct {

@@ -68,12 +68,12 @@ func TestReasonsInFull(t *testing.T) {
 		{"its master moves, and no server is master", fleet.Sentinel, func(state fleet.State) {
 			r := at.Redis(state, "n1").Redis
 			r.Role, r.Master, r.Link, r.Replicas = fleet.RoleReplica, at.Server("n2"), "down", nil
-			state.Requests["r1"] = fleet.Operation{Kind: fleet.OperationFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.OperationRunning, Since: state.Now}
+			state.Operations["r1"] = fleet.Operation{Kind: fleet.OperationFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.OperationRunning, Since: state.Now}
 		}, "a switchover from n1 is in progress."},
 		{"it moves, and two do", fleet.Sentinel, func(state fleet.State) {
 			r := at.Redis(state, "n2").Redis
 			r.Role, r.Master, r.Link = fleet.RoleMaster, fleet.Addr{}, ""
-			state.Requests["r1"] = fleet.Operation{Kind: fleet.OperationFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.OperationRunning, Since: state.Now}
+			state.Operations["r1"] = fleet.Operation{Kind: fleet.OperationFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.OperationRunning, Since: state.Now}
 		}, "a switchover from n1 is in progress."},
 		{"the last master is unknown", fleet.Replication, func(state fleet.State) {
 			for node := range state.Reports {
@@ -108,7 +108,7 @@ func TestPlannedFailover(t *testing.T) {
 		if c.ended {
 			r.State = fleet.Held
 		}
-		state.Requests["r1"] = fleet.Operation{Kind: fleet.OperationFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.OperationRunning, Since: state.Now.Add(-c.ago)}
+		state.Operations["r1"] = fleet.Operation{Kind: fleet.OperationFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.OperationRunning, Since: state.Now.Add(-c.ago)}
 		if a := assess.Group(state, at.Group); strings.Contains(a.Reason, "a switchover from") != c.want {
 			t.Errorf("%s: %s: %s", name, a.State, a.Reason)
 		}
@@ -135,7 +135,7 @@ func TestFailoverOfADrill(t *testing.T) {
 		if edit != nil {
 			edit(state, &op)
 		}
-		state.Requests["r1"] = op
+		state.Operations["r1"] = op
 		if a := assess.Group(state, at.Group); strings.Contains(a.Reason, "a switchover from") != (edit == nil) {
 			t.Errorf("%s: %s: %s", name, a.State, a.Reason)
 		}
@@ -167,7 +167,7 @@ func TestWaitingInFull(t *testing.T) {
 func TestWaitingForOneThing(t *testing.T) {
 	t.Parallel()
 	state := inPhase(fleet.PhaseStarting)
-	at.EditGroup(state, func(g *fleet.Group) { g.Looking = "the data needs more memory" })
+	at.EditGroup(state, func(g *fleet.Group) { g.WhyWaiting = "the data needs more memory" })
 	for _, node := range []string{"n1", "n2"} {
 		at.Redis(state, node).State, at.Redis(state, node).Reason = fleet.Prepared, "the data needs more memory"
 	}

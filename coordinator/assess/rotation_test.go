@@ -25,7 +25,7 @@ func TestCredentialsDuringARotation(t *testing.T) {
 		state := assesstest.Healthy(fleet.Sentinel, 3)
 		rec := state.Groups[assesstest.Group]
 		rec.CredentialsVersion = c.version
-		state.Groups[rec.Name], state.Requests = rec, map[string]fleet.Operation{"r": {Kind: fleet.OperationRotate, Phase: c.phase, Groups: []string{rec.Name}}}
+		state.Groups[rec.Name], state.Operations = rec, map[string]fleet.Operation{"r": {Kind: fleet.OperationRotate, Phase: c.phase, Groups: []string{rec.Name}}}
 		state.Reports["n2"].Report.Instances[0].Redis.MasterAuthOK = false
 		if ok := slices.ContainsFunc(assess.Group(state, rec.Name).Checks, func(c fleet.Check) bool { return c.Name == "credentials" && c.OK }); ok != c.ok {
 			t.Errorf("%s: the check holds: %v", name, ok)

@@ -50,8 +50,8 @@ func (v *view) state(checks []fleet.Check) (fleet.GroupState, string) {
 // startingState returns the state of a group that has not served yet.
 func (v *view) startingState(checks []fleet.Check) (fleet.GroupState, string) {
 	if waiting := v.describeDown(); len(waiting) > 0 && v.rec.Phase == fleet.PhaseStarting {
-		if same := " (" + v.rec.Looking + ")"; v.rec.Looking != "" && !slices.ContainsFunc(waiting, func(one string) bool { return !strings.HasSuffix(one, same) }) {
-			return fleet.GroupStarting, "no instance can start yet: " + v.rec.Looking + "."
+		if same := " (" + v.rec.WhyWaiting + ")"; v.rec.WhyWaiting != "" && !slices.ContainsFunc(waiting, func(one string) bool { return !strings.HasSuffix(one, same) }) {
+			return fleet.GroupStarting, "no instance can start yet: " + v.rec.WhyWaiting + "."
 		}
 		return fleet.GroupStarting, "waiting for " + health.List(waiting) + "."
 	}

@@ -50,7 +50,7 @@ func TestSwitchoverIsNotASplit(t *testing.T) {
 				if c.edit != nil {
 					c.edit(&op)
 				}
-				state.Requests["r1"] = op
+				state.Operations["r1"] = op
 				wantSplit(t, state, c.split)
 			}
 		})

@@ -21,7 +21,7 @@ func TestTLSThatIsNotTheSpecs(t *testing.T) {
 	}
 	request := func(kind fleet.OperationKind, phase fleet.OperationPhase, group string) func(fleet.State) {
 		return func(state fleet.State) {
-			state.Requests["r"] = fleet.Operation{Kind: kind, Phase: phase, Groups: []string{group}}
+			state.Operations["r"] = fleet.Operation{Kind: kind, Phase: phase, Groups: []string{group}}
 		}
 	}
 	for name, tc := range map[string]struct {
@@ -47,7 +47,7 @@ func TestTLSThatIsNotTheSpecs(t *testing.T) {
 			"redis-main-6379 on n2 is at TLS stage both"},
 	} {
 		state := assesstest.Healthy(fleet.Sentinel, 3)
-		state.Spec.Spec.Groups[0].TLS, state.Requests = fleet.TLSOn, map[string]fleet.Operation{}
+		state.Spec.Spec.Groups[0].TLS, state.Operations = fleet.TLSOn, map[string]fleet.Operation{}
 		tc.edit(state)
 		checks := assess.Group(state, "main").Checks
 		c := checks[slices.IndexFunc(checks, func(c fleet.Check) bool { return c.Name == assess.CheckDrift })]

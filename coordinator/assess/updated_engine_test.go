@@ -28,14 +28,14 @@ func TestUpdatedEngineIsAWarning(t *testing.T) {
 		}, ""},
 		"a rollout": {func(state fleet.State) {
 			older(state)
-			state.Requests["r"] = fleet.Operation{Kind: fleet.OperationRollout, Phase: fleet.OperationWaves, Groups: []string{at.Group}}
+			state.Operations["r"] = fleet.Operation{Kind: fleet.OperationRollout, Phase: fleet.OperationWaves, Groups: []string{at.Group}}
 		}, ""},
 		"sentinels": {func(state fleet.State) {
 			at.SentinelOn(state, "n1").DeletedBinary, at.SentinelOn(state, "n3").DeletedBinary = true, true
 		}, "the engine was updated on n1 and n3, but the old binary is still in use by 2 sentinels; restart one sentinel at a time"},
 	} {
 		state := at.Healthy(fleet.Sentinel, 3)
-		state.Requests = map[string]fleet.Operation{}
+		state.Operations = map[string]fleet.Operation{}
 		c.edit(state)
 		a := assess.Group(state, at.Group)
 		if got := strings.Join(a.Warnings, "\n"); got != c.want || c.want != "" && !assess.Verified(a) {

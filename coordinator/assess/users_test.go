@@ -29,7 +29,7 @@ func TestVerdictsOnUsers(t *testing.T) {
 			assesstest.EditGroup(state, func(g *fleet.Group) { g.Phase = fleet.PhaseVerifying })
 		},
 		"serving false the latest user changes have not reached every instance yet.": func(state fleet.State) {
-			state.Requests["r"] = fleet.Operation{Kind: fleet.OperationUsers, Groups: []string{"main"}, Phase: fleet.OperationApplying}
+			state.Operations["r"] = fleet.Operation{Kind: fleet.OperationUsers, Groups: []string{"main"}, Phase: fleet.OperationApplying}
 		},
 		"serving false users changed manually in redis-main-6379 on n2: one, two (redfleet apply --settings main": func(state fleet.State) {
 			assesstest.Redis(state, "n1").Users = &fleet.UsersReport{Validated: 2}
@@ -37,7 +37,7 @@ func TestVerdictsOnUsers(t *testing.T) {
 		},
 	} {
 		state, users := assesstest.Healthy(fleet.Sentinel, 3), []fleet.UserSpec{{Name: "shop"}}
-		state.Spec.Spec.Groups[0].Users, state.Requests = users, map[string]fleet.Operation{}
+		state.Spec.Spec.Groups[0].Users, state.Operations = users, map[string]fleet.Operation{}
 		assesstest.EditGroup(state, func(g *fleet.Group) { g.UserList.Users = users })
 		for _, node := range []string{"n1", "n2", "n3"} {
 			knows(state, node, true)

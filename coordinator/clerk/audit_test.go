@@ -21,7 +21,7 @@ func TestAuditInboxTakesOnlyReadsOfItsGroup(t *testing.T) {
 		inbox, id, malformed := o.Keys.AuditInbox("main1"), ulid.Make().String(), ulid.Make().String()
 		o.put(consul.Set(inbox+malformed, []byte("{")))
 		for _, who := range []string{"Ann", "Bob"} {
-			o.set(inbox+id, fleet.Audit{ID: "x", Who: who, Witness: "c1", Verb: "cli", Args: []string{"main1"},
+			o.set(inbox+id, fleet.Audit{ID: "x", Who: who, Witness: "c1", Name: "cli", Args: []string{"main1"},
 				Groups: []string{"main2"}, Operations: []string{"1"}})
 			o.work()
 			if left := o.list(inbox); len(left) > 0 {
@@ -34,7 +34,7 @@ func TestAuditInboxTakesOnlyReadsOfItsGroup(t *testing.T) {
 		}
 		event, err := records.Decode[fleet.Event](stored[0].Key, stored[0].Value)
 		errtest.Must(o.t, err)
-		want := &fleet.Audit{ID: id, Who: "Ann", Verb: "cli", Args: []string{"main1"}, Groups: []string{"main1"},
+		want := &fleet.Audit{ID: id, Who: "Ann", Name: "cli", Args: []string{"main1"}, Groups: []string{"main1"},
 			Operations: []string{}, Read: true}
 		if diff := cmp.Diff(want, event.Audit); diff != "" {
 			o.t.Error(diff)

@@ -61,7 +61,7 @@ type Options struct {
 
 // Records is the coordinator's snapshot of the fleet.
 type Records struct {
-	World fleet.State
+	State fleet.State
 	// Entries are the raw records behind State, including events.
 	Entries []consul.Entry
 }
@@ -127,7 +127,7 @@ func (c *Clerk) Run(ctx context.Context) error {
 		case <-c.wake:
 		}
 		err, wait := c.round(ctx), roundInterval
-		if err == nil && c.done != nil && movesProxies(c.done.World) {
+		if err == nil && c.done != nil && movesProxies(c.done.State) {
 			wait = cutoverInterval
 		}
 		switch {
@@ -197,7 +197,7 @@ func (c *Clerk) round(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	parts := r.World.Parts()
+	parts := r.State.Parts()
 	groups := slices.DeleteFunc(parts.Groups(), func(name string) bool { return !fleet.ValidName(name) })
 	if r != c.done {
 		if err = c.publishGroups(ctx, *r, parts, groups); err == nil {
@@ -206,7 +206,7 @@ func (c *Clerk) round(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return errors.Join(err, c.processInboxes(ctx, r.World, groups))
+	return errors.Join(err, c.processInboxes(ctx, r.State, groups))
 }
 
 // begin locks the root key and clears the cache, so that every key is rewritten.

@@ -65,7 +65,7 @@ func inOffice(t *testing.T, do func(o *office)) {
 
 // try runs one round on the current records, as if the watch had fired.
 func (o *office) try() error {
-	o.Update(Records{World: o.state, Entries: o.reported})
+	o.Update(Records{State: o.state, Entries: o.reported})
 	o.changed = true
 	return o.round(o.t.Context())
 }
@@ -115,8 +115,8 @@ func (o *office) sameVerdict(group string) fleet.Assessment {
 	o.t.Helper()
 	s, err := records.LoadGroupState(o.t.Context(), o.Client, assesstest.Fleet, group, o.state.Now)
 	errtest.Must(o.t, err)
-	s.World.Services = nil
-	got := assess.Fleet(s.World)
+	s.State.Services = nil
+	got := assess.Fleet(s.State)
 	if diff := cmp.Diff([]fleet.Assessment{assess.Group(o.state, group)}, got, cmpopts.IgnoreFields(fleet.Check{}, "AgeS")); diff != "" {
 		o.t.Fatal(diff)
 	}
@@ -227,15 +227,15 @@ func TestGroupRecordsMentionNoOtherGroup(t *testing.T) {
 		o.report("m1n1", func(r *fleet.ReportRecord) {
 			r.Report.Instances, r.Report.Foreign = slices.Concat(r.Report.Instances, o.state.Reports["m2n1"].Report.Instances), []fleet.Unmanaged{{Unit: "main2.service"}}
 		})
-		o.state.Requests = map[string]fleet.Operation{}
+		o.state.Operations = map[string]fleet.Operation{}
 		for _, id := range strings.Fields("1 2 3 4 5 6 7 8") {
 			op := operation.New(id, "ops", o.state.Now, fleet.OperationSettings, []string{"main1", "main2"})
 			if op = operation.Upon(*o.state.Spec, *o.state.Spec, op); id != "1" {
 				op.Phase, op.Outcome = fleet.OperationDone, "the servers of main1, main2 have their new settings"
 			}
-			o.state.Requests[id] = op
+			o.state.Operations[id] = op
 		}
-		o.state.Requests["9"] = fleet.Operation{ID: "9", Groups: []string{"main1"}, Phase: fleet.OperationPending, Waits: "waits for 8 (main1, main2 get settings)"}
+		o.state.Operations["9"] = fleet.Operation{ID: "9", Groups: []string{"main1"}, Phase: fleet.OperationPending, Waits: "waits for 8 (main1, main2 get settings)"}
 		o.reported = []consul.Entry{{Key: o.Keys.Event("1"), Value: []byte(`{"group":"main2,main1","what":"paused: main1, main2 get settings"}`)}, {Key: o.Keys.Event("2"), Value: []byte(`{"group":"main2"}`)}}
 		o.work()
 		dir := o.list(o.Keys.GroupPrefix("main1"))
@@ -247,7 +247,7 @@ func TestGroupRecordsMentionNoOtherGroup(t *testing.T) {
 		var v fleet.GroupView
 		ids := ""
 		errtest.Must(t, json.Unmarshal(dir[1].Value, &v))
-		for _, op := range v.Requests {
+		for _, op := range v.Operations {
 			ids += op.ID
 		}
 		if events := records.Events(o.Keys, "main1", dir); ids != "1456789" || len(events) != 1 || !strings.HasPrefix(events["1"].What, "paused") {
@@ -403,7 +403,7 @@ func TestRequestsInGroupRecords(t *testing.T) {
 					want = append(want, fleet.Operation{Format: fleet.Format, Ask: id, Kind: fleet.OperationFailover, By: "ann", At: o.state.Now, Node: "m1n1", Force: []string{"drift"},
 						Within: maxTimeout, Groups: []string{"main1"}, Phase: fleet.OperationPending})
 				}
-				for _, op := range records.StateOf(assesstest.Fleet, o.list(o.Keys.Prefix()), o.state.Now).Requests {
+				for _, op := range records.StateOf(assesstest.Fleet, o.list(o.Keys.Prefix()), o.state.Now).Operations {
 					if op.ID < id { // the submitter must not choose the position in the queue
 						op.ID = ""
 					}
@@ -431,16 +431,16 @@ func TestOneAskAtATime(t *testing.T) {
 		work := func(requests, waiting int) {
 			t.Helper()
 			o.work()
-			o.state.Requests = records.StateOf(assesstest.Fleet, o.list(o.Keys.Prefix()), o.state.Now).Requests
-			if left := o.list(o.Keys.Submission("main1", "")); len(o.state.Requests) != requests || len(left) != waiting {
-				t.Fatalf("%d requests and %d asks, want %d and %d", len(o.state.Requests), len(left), requests, waiting)
+			o.state.Operations = records.StateOf(assesstest.Fleet, o.list(o.Keys.Prefix()), o.state.Now).Operations
+			if left := o.list(o.Keys.Submission("main1", "")); len(o.state.Operations) != requests || len(left) != waiting {
+				t.Fatalf("%d requests and %d asks, want %d and %d", len(o.state.Operations), len(left), requests, waiting)
 			}
 		}
 		first, second := ulid.Make().String(), ulid.Make().String()
 		o.put(ask(first), ask(second))
 		work(1, 1)
 		work(1, 1)
-		o.state.Requests = nil // the first operation completes
+		o.state.Operations = nil // the first operation completes
 		o.cut = func(_ context.Context, l effect.Label, at effect.Point) error {
 			if l == LabelTake && at == effect.Before {
 				o.put(consul.Delete(o.Keys.Submission("main1", second)))

@@ -84,7 +84,7 @@ func (c *Clerk) forwardRead(ctx context.Context, group, key string) error {
 		return err
 	}
 	claimed, invalid := records.Decode[fleet.Audit](key, e.Value)
-	a := withClaims(fleet.Audit{ID: fleet.Base(key), At: claimed.At, Verb: printable(claimed.Verb, maxNameRunes),
+	a := withClaims(fleet.Audit{ID: fleet.Base(key), At: claimed.At, Name: printable(claimed.Name, maxNameRunes),
 		Groups: []string{group}, Operations: []string{}, Read: true}, claimed)
 	value, err := records.Encode(a.Event())
 	if invalid != nil || err != nil {

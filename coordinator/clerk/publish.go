@@ -42,16 +42,16 @@ func (c *Clerk) publishGroups(ctx context.Context, r Records, parts fleet.Parts,
 	histories := c.events.byGroup(c.Keys, r.Entries)
 	entries := sync.OnceValue(func() map[string]consul.Entry { return byKey(r.Entries) })
 	for _, group := range groups {
-		if c.isDeferred(r.World, group) {
+		if c.isDeferred(r.State, group) {
 			continue
 		}
 		if route, ok := parts.Route(group); ok {
-			if spec := r.World.Spec; spec != nil {
+			if spec := r.State.Spec; spec != nil {
 				g, _ := spec.Spec.Group(group)
 				route.LimitsClients = redisconf.LimitsClients(g.Config)
 				route.KeyEvents = strings.ContainsAny(strings.Join(g.Config["notify-keyspace-events"], ""), "KE")
 			}
-			routed, err := c.route(route, len(r.World.Groups[group].UserList.Rotating) > 0, entries)
+			routed, err := c.route(route, len(r.State.Groups[group].UserList.Rotating) > 0, entries)
 			if err != nil {
 				return err
 			}

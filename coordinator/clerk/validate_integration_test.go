@@ -28,25 +28,25 @@ func TestAGroupHoldsItsOwnOperations(t *testing.T) {
 			op := operation.New(ulid.Make().String(), "root", o.state.Now, c.kind, strings.Fields(c.groups))
 			o.set(o.Keys.Operation(op.ID), op)
 			answer, state := o.asked(own, fleet.Submission{Hold: &fleet.Hold{ID: op.ID}})
-			if (state.Requests[op.ID].Paused == "ann") != c.may {
+			if (state.Operations[op.ID].Paused == "ann") != c.may {
 				t.Errorf("%+v: %+v", c, answer)
 			}
-			if answer, state = o.asked(fleet.Inbox{}, fleet.Submission{Hold: &fleet.Hold{ID: op.ID, Resume: c.may}}); (state.Requests[op.ID].Paused == "") != c.may {
+			if answer, state = o.asked(fleet.Inbox{}, fleet.Submission{Hold: &fleet.Hold{ID: op.ID, Resume: c.may}}); (state.Operations[op.ID].Paused == "") != c.may {
 				t.Errorf("%+v, by the fleet's operator: %+v", c, answer)
 			}
-			o.state.Requests = state.Requests
+			o.state.Operations = state.Operations
 		}
 		restart := fleet.Submission{Request: &fleet.Operation{Kind: fleet.OperationRollout, Groups: []string{"main1"}, Rollout: fleet.Rollout{Deadline: 1, MaxUnavailable: 1}}}
 		if answer, _ := o.asked(own, restart); !strings.Contains(answer.Refused, "covers several groups") {
 			t.Errorf("a restart during the fleet's rollout: %+v", answer)
 		}
-		o.state.Requests = map[string]fleet.Operation{}
+		o.state.Operations = map[string]fleet.Operation{}
 		for i := range maxOpen + 1 {
 			answer, state := o.asked(own, restart)
 			if (answer.Refused == "") != (i < maxOpen) {
 				t.Fatalf("restart %d: %+v", i, answer)
 			}
-			o.state.Requests[answer.Request] = state.Requests[answer.Request]
+			o.state.Operations[answer.Request] = state.Operations[answer.Request]
 		}
 		o.state.Now = o.state.Now.Add(receiptTTL + time.Second)
 		for range 2 * maxOpen {

@@ -86,7 +86,7 @@ func TestEachDeskTakesItsKinds(t *testing.T) {
 					if answer.Refused != "" {
 						continue
 					}
-					got, want := state.Requests[answer.Request], c.want
+					got, want := state.Operations[answer.Request], c.want
 					want.Format, want.ID, want.By, want.At, want.Phase, want.Ask = fleet.Format, answer.Request, "ann", o.state.Now, fleet.OperationPending, got.Ask
 					if want.Kind == fleet.OperationRollout {
 						want.Before, want.Marks = got.Before, got.Marks
@@ -179,7 +179,7 @@ func TestAPasswordIsSealedForItsGroup(t *testing.T) {
 		o.Key = key
 		for _, sealed := range []string{plain, other, own} {
 			answer, state := o.asked(desks()["admin"], fleet.Submission{Request: &fleet.Operation{Kind: fleet.OperationRotate, Groups: []string{"main1"}, Rotation: fleet.Rotation{Sealed: sealed}}})
-			got, _ := key.Decrypt(state.Requests[answer.Request].Rotation.Sealed, "")
+			got, _ := key.Decrypt(state.Operations[answer.Request].Rotation.Sealed, "")
 			if (answer.Refused == "") != (sealed == own) || got.Equal(password) != (sealed == own) {
 				t.Errorf("its own: %t; %+v", sealed == own, answer)
 			}

@@ -58,7 +58,7 @@ func (r *drillRun) failover(ctx context.Context, begins func()) error {
 	o.From, o.Drill, o.starting = r.f.Master.Node, r.session, begins
 	out, err := o.Move(ctx, o)
 	for _, w := range out.Warnings {
-		r.o.Tell("%s", w)
+		r.o.Progress("%s", w)
 	}
 	if err != nil && out.Group != "" && !errors.Is(err, switchover.ErrUnchanged) {
 		r.broken = append(r.broken, err.Error()) // the master may have moved, so still evaluate the result
@@ -87,7 +87,7 @@ func (r *drillRun) runOnNode(ctx context.Context) error {
 	}
 	argv := Command(r.o)
 	if len(r.o.Via) == 0 {
-		r.o.Tell("run this on %s (%s), as root, within %s:\n  %s", r.f.Master.Node, r.f.Master.Addr.Host, r.o.Timeout,
+		r.o.Progress("run this on %s (%s), as root, within %s:\n  %s", r.f.Master.Node, r.f.Master.Addr.Host, r.o.Timeout,
 			escape.Shell(argv...))
 		return nil
 	}
@@ -97,7 +97,7 @@ func (r *drillRun) runOnNode(ctx context.Context) error {
 		full = append(full, place.Replace(word))
 	}
 	full = append(full, argv...)
-	r.o.Tell("running %s", strings.Join(full, " "))
+	r.o.Progress("running %s", strings.Join(full, " "))
 	ctx, cancel := context.WithTimeout(ctx, r.o.Timeout)
 	defer cancel()
 	return r.o.Effects.Do(ctx, LabelCommand, func(ctx context.Context) error {

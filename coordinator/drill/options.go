@@ -95,8 +95,8 @@ type Options struct {
 	Effects  effect.Runner
 	// Random is replaced by the simulation; nil is crypto/rand.
 	Random io.Reader
-	// Tell reports progress.
-	Tell func(format string, args ...any)
+	// Progress reports progress.
+	Progress func(format string, args ...any)
 	// Moved, if set, is called when only recovery remains, so that other switchovers can start.
 	Moved func()
 }
@@ -104,7 +104,7 @@ type Options struct {
 // Runner returns the runner for the drill's lock, checks and switchover.
 func (o Options) Runner() switchover.Runner {
 	return switchover.Runner{Client: o.Client, Fleet: o.Fleet, Key: o.Key, Network: o.Network,
-		Effects: o.Effects, Random: o.Random, Progress: o.Tell, Starting: o.starting, Moved: o.Moved,
+		Effects: o.Effects, Random: o.Random, Progress: o.Progress, Starting: o.starting, Moved: o.Moved,
 		Fault: switchover.Fault{Shard: o.Shard, Crash: o.Kind.OnNode(), Outage: o.Cut}}
 }
 

@@ -47,11 +47,11 @@ func addProxies(
 		switch {
 		case !routing, p.Local && state.Proxies[p.Name].Report.Machine != host, slices.Contains(o.Proxies, p.Address):
 		case !trusted.allows(p.Address):
-			o.Tell("skipping proxy %s: %s is not on a node of the group; to send it the password, use --proxy",
+			o.Progress("skipping proxy %s: %s is not on a node of the group; to send it the password, use --proxy",
 				p.Name, p.Address)
 		default:
 			if err := add(p.Name, p.Address); err != nil {
-				o.Tell("skipping proxy %s: %v", p.Name, err)
+				o.Progress("skipping proxy %s: %v", p.Name, err)
 			}
 		}
 	}

@@ -17,9 +17,9 @@ const readBackTimeout = 5 * time.Second
 func (r *drillRun) awaitRecovery(ctx context.Context) {
 	deadline := r.fault.Healed + r.o.Timeout
 	if r.o.Kind == drill.Isolate {
-		r.o.Tell("%s is isolated from its peers for %s", r.f.Master.Node, r.o.Cut)
+		r.o.Progress("%s is isolated from its peers for %s", r.f.Master.Node, r.o.Cut)
 	}
-	r.o.Tell("waiting for the group to become healthy")
+	r.o.Progress("waiting for the group to become healthy")
 	for {
 		why := "the partition has not ended yet"
 		if r.r.Now() >= r.fault.Healed {

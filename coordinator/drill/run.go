@@ -137,7 +137,7 @@ func recorderOptions(t decide.Target, password secret.Password) recorder.Options
 
 // measureBaseline waits for the baseline period and fails if writes are not acknowledged.
 func (r *drillRun) measureBaseline(ctx context.Context) error {
-	r.o.Tell("writing for %s to measure a baseline", baseline)
+	r.o.Progress("writing for %s to measure a baseline", baseline)
 	if err := ctxtime.Sleep(ctx, baseline); err != nil {
 		return err
 	}

@@ -29,15 +29,15 @@ func Cluster(state fleet.State, g fleet.GroupSpec, groupID string) (*fleet.Layou
 	if standby := g.Site != nil && g.Site.Standby; len(e.data) > 0 && !standby { // a standby saves its data, then syncs
 		return e.inherit(state, groupID)
 	}
-	l, err := cluster.Place(groupID, g, Machines(state, g))
+	l, err := cluster.Place(groupID, g, ClusterNodes(state, g))
 	if err != nil {
 		return nil, &StopError{Kind: ErrUnfit, Found: "group " + g.Name + " cannot be placed", Why: err.Error(), Do: "correct the spec and apply it again"}
 	}
 	return l, nil
 }
 
-// Machines returns a cluster's nodes, each with capacity for an even share of the instances.
-func Machines(state fleet.State, g fleet.GroupSpec) []cluster.Node {
+// ClusterNodes returns a cluster's nodes, each with capacity for an even share of the instances.
+func ClusterNodes(state fleet.State, g fleet.GroupSpec) []cluster.Node {
 	out := make([]cluster.Node, len(g.Nodes))
 	for i, node := range g.Nodes {
 		out[i] = cluster.Node{Name: node, Zone: state.Reports[node].Report.Zone, Area: state.ZoneOf(node), MaxInstances: g.PerNode()}

@@ -22,7 +22,7 @@ func TestClusterIsPlaced(t *testing.T) {
 	if d := elect.Placed(state, g, l); d != want {
 		t.Errorf("the decision is %+v", d)
 	}
-	if m := elect.Machines(state, g)[1]; m.Name != "n2" || m.Zone != "b" || m.MaxInstances != 2 {
+	if m := elect.ClusterNodes(state, g)[1]; m.Name != "n2" || m.Zone != "b" || m.MaxInstances != 2 {
 		t.Errorf("the second machine is %+v", m)
 	}
 }

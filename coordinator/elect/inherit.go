@@ -23,7 +23,7 @@ func HasData(state fleet.State, g fleet.GroupSpec) bool {
 // inherit places a cluster over the data of a removed cluster with the same name (promise
 // data-wins).
 func (e *election) inherit(state fleet.State, groupID string) (*fleet.Layout, error) {
-	machines := Machines(state, e.g)
+	machines := ClusterNodes(state, e.g)
 	found, why := e.leftovers(state, machines)
 	var shards []fleet.Shard
 	if why == "" {

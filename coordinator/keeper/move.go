@@ -26,14 +26,14 @@ const (
 	LabelSlotClose     effect.Label = "slots.close"
 	LabelSlotDrop      effect.Label = "slots.drop-duplicate"
 	LabelSlotFunctions effect.Label = "slots.copy-functions"
-	LabelSlotWhole     effect.Label = "slots.begin-whole"
+	LabelSlotAtomic    effect.Label = "slots.begin-whole"
 	LabelSlotCancel    effect.Label = "slots.cancel-whole"
 )
 
 // MoveLabels returns the slot migration labels. Every key-by-key migration uses the first six.
 func MoveLabels() []effect.Label {
 	return []effect.Label{LabelSlotEpoch, LabelSlotImport, LabelSlotExport, LabelSlotKeys, LabelSlotTake, LabelSlotGive,
-		LabelSlotClose, LabelSlotDrop, LabelSlotFunctions, LabelSlotWhole, LabelSlotCancel}
+		LabelSlotClose, LabelSlotDrop, LabelSlotFunctions, LabelSlotAtomic, LabelSlotCancel}
 }
 
 const (
@@ -53,7 +53,7 @@ type migration struct {
 	request fleet.ClusterOperation
 	movers  map[string]redis.Mover
 	views   map[string]nodesconf.View
-	ways    map[string]redis.WholeSlots
+	ways    map[string]redis.AtomicMigration
 	tally   slotmove.Tally
 	// began is the job's start time, and until the deadline for new batches, which the first batch sets.
 	began, until time.Time
@@ -62,7 +62,7 @@ type migration struct {
 }
 
 func (k *Keeper) newMigration(o fleet.ClusterOperation) *migration {
-	m := &migration{Keeper: k, request: o, movers: map[string]redis.Mover{}, ways: map[string]redis.WholeSlots{}, began: time.Now()}
+	m := &migration{Keeper: k, request: o, movers: map[string]redis.Mover{}, ways: map[string]redis.AtomicMigration{}, began: time.Now()}
 	for _, member := range k.Layout.Members() {
 		m.movers[member.ID] = k.Network.Mover(member.Addr(), k.Password.Reveal())
 	}

@@ -40,7 +40,7 @@ func (p *pair) migrateAtomically(ctx context.Context, slots fleet.Slots, counts 
 		asked = p.target
 	}
 	var refused error
-	err = p.runEffect(ctx, LabelSlotWhole, callTimeout, func(ctx context.Context) error {
+	err = p.runEffect(ctx, LabelSlotAtomic, callTimeout, func(ctx context.Context) error {
 		if refused = asked.BeginSlotTask(ctx, p.importMode(p.From), slots, p.To); errors.Is(refused, redis.ErrUnreachable) {
 			return refused
 		}
@@ -69,10 +69,10 @@ func (p *pair) migrateAtomically(ctx context.Context, slots fleet.Slots, counts 
 // atomicLimit returns the size limit of an atomic migration, or false if slots must move key by key.
 func (p *pair) atomicLimit() (slotmove.Portion, bool) {
 	chunk, wanted := slotmove.Chunk(p.request, p.failures)
-	return chunk, wanted && !p.Halfway && p.importMode(p.From) != redis.NoWholeSlots && p.importMode(p.From) == p.importMode(p.To)
+	return chunk, wanted && !p.Halfway && p.importMode(p.From) != redis.NoAtomicMigration && p.importMode(p.From) == p.importMode(p.To)
 }
 
-func (m *migration) importMode(id string) redis.WholeSlots { return m.ways[id] }
+func (m *migration) importMode(id string) redis.AtomicMigration { return m.ways[id] }
 
 // finishTasks waits for the masters' atomic migrations, and cancels them after the timeout.
 func (m *migration) finishTasks(ctx context.Context, within time.Duration, ids ...string) (waited bool, err error) {

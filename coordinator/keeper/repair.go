@@ -43,10 +43,10 @@ func (k *Keeper) repair(ctx context.Context, choice fleet.RepairChoice) (result 
 		}
 		result.Left = repair.Find(seen, choice)
 		due := slices.DeleteFunc(slices.Clone(result.Left), func(f repair.Finding) bool {
-			return len(f.Acts) == 0 || slices.ContainsFunc(result.Mended, func(done repair.Finding) bool { return done.What == f.What })
+			return len(f.Acts) == 0 || slices.ContainsFunc(result.Repaired, func(done repair.Finding) bool { return done.What == f.What })
 		})
 		if len(due) == 0 || round == repairRounds {
-			result.Mended = slices.DeleteFunc(result.Mended, func(done repair.Finding) bool {
+			result.Repaired = slices.DeleteFunc(result.Repaired, func(done repair.Finding) bool {
 				return slices.ContainsFunc(result.Left, func(f repair.Finding) bool { return done.What == f.What })
 			})
 			return result, nil
@@ -58,7 +58,7 @@ func (k *Keeper) repair(ctx context.Context, choice fleet.RepairChoice) (result 
 					return result, err
 				}
 			}
-			result.Mended = append(result.Mended, f)
+			result.Repaired = append(result.Repaired, f)
 		}
 		pollUntil(ctx, gossipTimeout, func() bool { return m.slotMapsAgree(ctx) })
 	}

@@ -65,7 +65,7 @@ func writeConsul(s metrics.Samples, h *fleet.ConsulHealth) {
 }
 
 func writeFleet(s metrics.Samples, coordinator string, p *picture.Picture) {
-	state := p.World
+	state := p.State
 	s.Flag("redfleet_coordinator_leads", "1 if this coordinator is the leader.", state.Leader != nil && *state.Leader == coordinator)
 	for _, a := range p.Groups {
 		writeGroup(s.With("group", a.Name), state, a)
@@ -75,7 +75,7 @@ func writeFleet(s metrics.Samples, coordinator string, p *picture.Picture) {
 		s.Flag("redfleet_node_up", "1 if the node's agent is reporting.", trouble.IsOnline(state, node))
 		s.Flag("redfleet_node_drained", "1 if the node is drained.", state.Drained(node))
 	}
-	for _, op := range state.Requests {
+	for _, op := range state.Operations {
 		if op.Phase != fleet.OperationDone {
 			s := s.With("operation", op.ID, "kind", string(op.Kind))
 			s.Gauge("redfleet_operation_age_seconds", "Time since an unfinished operation was requested.", state.Now.Sub(op.At).Seconds())

@@ -21,7 +21,7 @@ func scrape(t *testing.T, state fleet.State, age time.Duration, err error) strin
 	answer := httptest.NewRecorder()
 	synctest.Test(t, func(t *testing.T) { // so that the age is exact
 		Handler("shop", "c1", func(context.Context) (*picture.Picture, error) {
-			return &picture.Picture{World: state, Groups: assess.Fleet(state), AsOf: time.Now().Add(-age)}, err
+			return &picture.Picture{State: state, Groups: assess.Fleet(state), AsOf: time.Now().Add(-age)}, err
 		}).ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
 	})
 	var text strings.Builder
@@ -46,7 +46,7 @@ func lostN3() fleet.State {
 	state := at.Healthy(fleet.Sentinel, 3)
 	at.Kill(state, "n3")
 	at.Silence(state, "n3")
-	state.Leader, state.Requests = new("c1"), map[string]fleet.Operation{"op": {ID: "op", Kind: fleet.OperationRollout, At: state.Now.Add(-time.Minute), Paused: "ann"}}
+	state.Leader, state.Operations = new("c1"), map[string]fleet.Operation{"op": {ID: "op", Kind: fleet.OperationRollout, At: state.Now.Add(-time.Minute), Paused: "ann"}}
 	return state
 }
 

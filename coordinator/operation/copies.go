@@ -20,7 +20,7 @@ func AfterCopiesGate(
 		return Halt(op, "the copies gate is closed: "+why)
 	case gate == copies.Closed:
 		s, due := Finish(state, op, true, "the copies gate is closed: "+why)
-		s.Requests[0].Gate = fleet.GateCopies
+		s.Operations[0].Gate = fleet.GateCopies
 		return s, due
 	case gate != copies.Open:
 		return WaitForComparison(op, why)
@@ -32,8 +32,8 @@ func AfterCopiesGate(
 		op.Since = state.Now // its time in the queue begins again
 	}
 	s, _ := next(op)
-	if len(s.Requests) == 0 {
-		s.Requests = []fleet.Operation{op}
+	if len(s.Operations) == 0 {
+		s.Operations = []fleet.Operation{op}
 	}
 	s.Events = append(s.Events, Unproven(state, r.Group, op, why)...)
 	return s, true
@@ -43,7 +43,7 @@ func AfterCopiesGate(
 func WaitForComparison(op fleet.Operation, why string) (Step, bool) {
 	s, due := Wait(op, why)
 	if due {
-		s.Requests[0].Gate = fleet.GateCopies
+		s.Operations[0].Gate = fleet.GateCopies
 	}
 	return s, due
 }

@@ -25,7 +25,7 @@ func TestWaitUnlessFailing(t *testing.T) {
 		edit(&f)
 		state := fleet.State{Reports: map[string]fleet.ReportRecord{"n1": {Alive: f.alive, Report: fleet.Report{Instances: []fleet.InstanceReport{f.instance}}}}}
 		step, _ := operation.WaitUnlessFailing(state, f.op, "waits", func(string, fleet.Failure) bool { return f.needed })
-		if op := step.Requests[0]; op.Halted != (name == "") || !op.Halted && op.Waits != "waits" {
+		if op := step.Operations[0]; op.Halted != (name == "") || !op.Halted && op.Waits != "waits" {
 			t.Errorf("%q: halted %v, %q", name, op.Halted, op.Waits)
 		}
 	}

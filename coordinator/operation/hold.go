@@ -91,7 +91,7 @@ func (k Kinds) Abort(state fleet.State, op fleet.Operation, by string) (fleet.Op
 	}
 	op.Aborted = true
 	s, _ := Finish(state, op, true, by+" aborted it before anything was changed")
-	return s.Requests[0], before, nil
+	return s.Operations[0], before, nil
 }
 
 // hasChanged reports whether op has modified a group. A multi-group operation does so before its phase

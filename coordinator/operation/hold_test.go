@@ -20,7 +20,7 @@ func TestPasswordsGoWithTheirGroup(t *testing.T) {
 // TestRefusalsForAnOperationOfACommand checks that Pause and Abort advise stopping the command,
 // unless its operation is done.
 func TestRefusalsForAnOperationOfACommand(t *testing.T) {
-	k := Kinds{{Name: "copy", KeepsSpec: true, Words: func(fleet.Operation) string { return "a copy" }}}
+	k := Kinds{{Name: "copy", KeepsSpec: true, Describe: func(fleet.Operation) string { return "a copy" }}}
 	for phase, want := range map[fleet.OperationPhase]string{fleet.OperationDone: "a has already finished", fleet.OperationRunning: "stop that command"} {
 		op := fleet.Operation{ID: "a", Kind: "copy", Into: "g", Phase: phase, Paused: "ann", Halted: true}
 		_, paused := k.Pause(op, "me")

@@ -49,8 +49,8 @@ type Entry struct {
 // List returns a fleet's operations, oldest first. It includes completed ones if done is set.
 func (k Kinds) List(name string, state fleet.State, done bool) List {
 	l := List{Fleet: name, Operations: []Entry{}, Leader: state.Leader}
-	for _, id := range slices.Sorted(maps.Keys(state.Requests)) {
-		if op := state.Requests[id]; done || op.Phase != fleet.OperationDone {
+	for _, id := range slices.Sorted(maps.Keys(state.Operations)) {
+		if op := state.Operations[id]; done || op.Phase != fleet.OperationDone {
 			l.Operations = append(l.Operations, k.Entry(op))
 		}
 	}
@@ -87,9 +87,9 @@ func Prunable(state fleet.State, keep int) []string {
 		kind  fleet.OperationKind
 		group string
 	}
-	ids, last := slices.Sorted(maps.Keys(state.Requests)), map[series]fleet.Operation{}
+	ids, last := slices.Sorted(maps.Keys(state.Operations)), map[series]fleet.Operation{}
 	for _, id := range ids {
-		op := state.Requests[id]
+		op := state.Operations[id]
 		retried := op.Kind == fleet.OperationShardFailover || op.Kind == fleet.OperationRepair
 		if retried && op.Phase == fleet.OperationDone && len(op.Groups) == 1 && state.Groups[op.Groups[0]].Cluster != nil {
 			last[series{op.Kind, op.Groups[0]}] = op
@@ -109,7 +109,7 @@ func Prunable(state fleet.State, keep int) []string {
 	}
 	excess := max(len(ids)-keep, 0)
 	ids = slices.DeleteFunc(ids, func(id string) bool {
-		return state.Requests[id].Phase != fleet.OperationDone || state.Awaited(state.Requests[id])
+		return state.Operations[id].Phase != fleet.OperationDone || state.Awaited(state.Operations[id])
 	})
 	return ids[:min(excess, len(ids))]
 }

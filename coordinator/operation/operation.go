@@ -17,8 +17,8 @@ type Kind struct {
 	Name fleet.OperationKind
 	// Phases lists the phases of a started operation, in order.
 	Phases []fleet.OperationPhase
-	// Words describes an operation.
-	Words func(fleet.Operation) string
+	// Describe describes an operation.
+	Describe func(fleet.Operation) string
 	// Next returns the next step, or false to keep waiting.
 	Next func(fleet.State, fleet.Operation, Options) (Step, bool)
 
@@ -35,9 +35,9 @@ type Kind struct {
 	// Inherits makes a new operation take over the remaining work of older ones of its kind instead
 	// of waiting for them.
 	Inherits bool
-	// Mends means that such a successor's first step only undoes its predecessor's damage. Other
+	// Repairs means that such a successor's first step only undoes its predecessor's damage. Other
 	// kinds may be waiting for that, so it overtakes started operations unless they are brief.
-	Mends bool
+	Repairs bool
 	// Yields reports whether op defers to an operation of another kind, regardless of age or phase.
 	Yields func(state fleet.State, op, other fleet.Operation) bool
 	// KeepsSpec is set if the kind does not modify the spec.
@@ -64,8 +64,8 @@ func (k Kinds) Of(name fleet.OperationKind) (Kind, bool) {
 
 // Step is a set of changes written in one transaction.
 type Step struct {
-	Requests []fleet.Operation
-	Groups   []fleet.Group
+	Operations []fleet.Operation
+	Groups     []fleet.Group
 	// Remove lists groups whose record, secret and claim are deleted.
 	Remove []string
 	// Secrets replace the stored ones. Recipient becomes the public fleet key.

@@ -20,7 +20,7 @@ import (
 func toy(announced map[fleet.OperationPhase]bool) operation.Kind {
 	phases := []fleet.OperationPhase{"one", "two"}
 	return operation.Kind{
-		Name: "toy", Phases: phases, Words: func(op fleet.Operation) string { return "a toy goes through " + strings.Join(op.Groups, ", ") },
+		Name: "toy", Phases: phases, Describe: func(op fleet.Operation) string { return "a toy goes through " + strings.Join(op.Groups, ", ") },
 		Next: func(state fleet.State, op fleet.Operation, _ operation.Options) (operation.Step, bool) {
 			next := map[fleet.OperationPhase]fleet.OperationPhase{fleet.OperationPending: "one", "one": "two"}[op.Phase]
 			switch {
@@ -40,7 +40,7 @@ func kinds(announced map[fleet.OperationPhase]bool) operation.Kinds {
 	brief.Name, brief.Brief, brief.KeepsSpec = "brief", true, false
 	successor.Name, successor.Inherits = "heir", true
 	repairer := successor
-	repairer.Name, repairer.Mends = "repairer", true
+	repairer.Name, repairer.Repairs = "repairer", true
 	return operation.Kinds{toy(announced), brief, successor, repairer}
 }
 
@@ -56,7 +56,7 @@ var now = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
 // world builds a State from operations written as "id kind phase groups".
 func world(list ...string) fleet.State {
-	state := fleet.State{Now: now, Spec: &fleet.SpecRecord{}, Requests: map[string]fleet.Operation{}, Groups: map[string]fleet.Group{}}
+	state := fleet.State{Now: now, Spec: &fleet.SpecRecord{}, Operations: map[string]fleet.Operation{}, Groups: map[string]fleet.Group{}}
 	for _, line := range list {
 		f := strings.Fields(line)
 		op := operation.New(f[0], "me", now, fleet.OperationKind(f[1]), f[3:])
@@ -64,7 +64,7 @@ func world(list ...string) fleet.State {
 		if n := len(op.Groups) - 1; n > 0 && op.Groups[n] == "paused" {
 			op.Groups, op.Paused = op.Groups[:n], "me"
 		}
-		state.Requests[op.ID] = op
+		state.Operations[op.ID] = op
 	}
 	return state
 }
@@ -72,7 +72,7 @@ func world(list ...string) fleet.State {
 // notify formats the operations that s writes.
 func notify(s operation.Step) string {
 	var out []string
-	for _, op := range s.Requests {
+	for _, op := range s.Operations {
 		out = append(out, strings.TrimSuffix(fmt.Sprintf("%s %s %s%s", op.ID, op.Phase, op.Waits, op.Outcome), " "))
 	}
 	return strings.Join(out, "\n")
@@ -119,12 +119,12 @@ func TestNext(t *testing.T) {
 			t.Errorf("%s: %q, want %q", name, got, tc.want)
 		}
 	}
-	if _, due := kinds(all).Next(fleet.State{Requests: world("a toy made g").Requests}, operation.Options{}); due {
+	if _, due := kinds(all).Next(fleet.State{Operations: world("a toy made g").Operations}, operation.Options{}); due {
 		t.Error("without a spec there is a step")
 	}
 }
 
-// TestRepairTakesOver checks that a kind with Mends set takes over despite another running operation,
+// TestRepairTakesOver checks that a kind with Repairs set takes over despite another running operation,
 // which may be waiting for it.
 func TestRepairTakesOver(t *testing.T) {
 	for name, tc := range map[string]struct {
@@ -142,17 +142,17 @@ func TestRepairTakesOver(t *testing.T) {
 		"no other heir":                   {[]string{"a heir one g", "b toy one g", "c heir made g"}, "b"},
 	} {
 		state, k := world(tc.open...), kinds(output("made"))
-		for s, due := k.Next(state, operation.Options{}); due && state.Requests["c"].Waits == ""; s, due = k.Next(state, operation.Options{}) {
-			if state.Requests[s.Requests[0].ID] = s.Requests[0]; s.Requests[0].ID == "c" {
+		for s, due := k.Next(state, operation.Options{}); due && state.Operations["c"].Waits == ""; s, due = k.Next(state, operation.Options{}) {
+			if state.Operations[s.Operations[0].ID] = s.Operations[0]; s.Operations[0].ID == "c" {
 				break
 			}
-			if s.Requests[0].ID == "b" { // keep b in its initial phase
-				b := world(tc.open...).Requests["b"]
+			if s.Operations[0].ID == "b" { // keep b in its initial phase
+				b := world(tc.open...).Operations["b"]
 				b.Paused, b.Waits = "me", "paused by me"
-				state.Requests["b"] = b
+				state.Operations["b"] = b
 			}
 		}
-		c := state.Requests["c"]
+		c := state.Operations["c"]
 		if tc.waits == "" && c.Phase != "one" || tc.waits != "" && !strings.HasPrefix(c.Waits, "waiting for "+tc.waits+" ") {
 			t.Errorf("%s: it is %s, and %q", name, c.Phase, c.Waits)
 		}
@@ -179,9 +179,9 @@ func TestPatience(t *testing.T) {
 	} {
 		k.Patience = tc.timeout
 		state := world("a toy " + string(tc.phase) + " g")
-		op := state.Requests["a"]
+		op := state.Operations["a"]
 		op.Paused = tc.paused
-		state.Requests["a"] = op
+		state.Operations["a"] = op
 		s, _ := operation.Kinds{k}.Next(state, operation.Options{Known: tc.known})
 		if got := notify(s); got != tc.want {
 			t.Errorf("%s: %q, want %q", name, got, tc.want)
@@ -212,9 +212,9 @@ func TestGatesAndLimits(t *testing.T) {
 			return operation.Finish(state, op, false, fmt.Sprint("late=", o.Late))
 		}
 		state := world("a toy " + tc.phase + " g")
-		op := state.Requests["a"]
+		op := state.Operations["a"]
 		op.Since, op.Within = now.Add(-tc.took), fleet.Duration(tc.within)
-		state.Requests["a"] = op
+		state.Operations["a"] = op
 		if s, _ := (operation.Kinds{k}).Next(state, operation.Options{}); notify(s) != tc.want {
 			t.Errorf("%s: %q, want %q", name, notify(s), tc.want)
 		}
@@ -231,7 +231,7 @@ func TestOwn(t *testing.T) {
 	k := toy(nil)
 	due := true
 	k.Own = func(state fleet.State, _ operation.Options) (operation.Step, bool) {
-		return operation.Step{Requests: []fleet.Operation{operation.New("own", "coordinator", state.Now, "toy", []string{"g"})}}, due
+		return operation.Step{Operations: []fleet.Operation{operation.New("own", "coordinator", state.Now, "toy", []string{"g"})}}, due
 	}
 	for name, tc := range map[string]struct {
 		open []string
@@ -248,9 +248,9 @@ func TestOwn(t *testing.T) {
 		other := toy(nil)
 		other.Name = "other"
 		state := world(tc.open...)
-		for id, op := range state.Requests {
+		for id, op := range state.Operations {
 			op.Waits = "waiting for the crier" // already recorded
-			state.Requests[id] = op
+			state.Operations[id] = op
 		}
 		s, some := operation.Kinds{k, other}.Next(state, operation.Options{})
 		if got := notify(s); got != tc.want || some != (tc.want != "") {
@@ -265,9 +265,9 @@ func TestOwn(t *testing.T) {
 
 func TestList(t *testing.T) {
 	state := world("b toy done g", "a toy one g", "c toy made g")
-	a := state.Requests["a"]
+	a := state.Operations["a"]
 	a.Since = now.Add(time.Minute)
-	state.Requests["a"] = a
+	state.Operations["a"] = a
 	ids := func(l operation.List) (out string) {
 		for _, e := range l.Operations {
 			out += fmt.Sprintf("%s %s %s; ", e.ID, e.Phase, e.Since.Sub(now))
@@ -293,11 +293,11 @@ func carry(t *testing.T, state fleet.State, k operation.Kinds) string {
 		if !due {
 			return strings.Join(acted, " ")
 		}
-		for _, op := range s.Requests {
-			if op.Phase != state.Requests[op.ID].Phase {
+		for _, op := range s.Operations {
+			if op.Phase != state.Operations[op.ID].Phase {
 				acted = append(acted, op.ID)
 			}
-			state.Requests[op.ID] = op
+			state.Operations[op.ID] = op
 		}
 	}
 	t.Fatalf("it comes to no end: %v", acted)
@@ -317,44 +317,44 @@ func TestOneAfterTheOther(t *testing.T) {
 // the same phase.
 func TestPause(t *testing.T) {
 	state, k := world("a toy one g", "b toy made g"), kinds(output("made", "one", "two"))
-	paused, err := k.Pause(state.Requests["a"], "me")
+	paused, err := k.Pause(state.Operations["a"], "me")
 	errtest.Must(t, err)
-	state.Requests["a"] = paused
+	state.Operations["a"] = paused
 	if acted := carry(t, state, k); acted != "" {
 		t.Errorf("%s acted while it was paused", acted)
 	}
-	if a, b := state.Requests["a"].Waits, state.Requests["b"].Waits; a != "paused by me" || b != "waiting for a (a toy goes through g), which is paused: redfleet operations resume a" {
+	if a, b := state.Operations["a"].Waits, state.Operations["b"].Waits; a != "paused by me" || b != "waiting for a (a toy goes through g), which is paused: redfleet operations resume a" {
 		t.Errorf("they say %q and %q", a, b)
 	}
-	if _, err := k.Pause(state.Requests["a"], "you"); err == nil || !strings.Contains(err.Error(), "already paused by me") {
+	if _, err := k.Pause(state.Operations["a"], "you"); err == nil || !strings.Contains(err.Error(), "already paused by me") {
 		t.Errorf("paused twice: %v", err)
 	}
-	if state.Requests["a"], err = operation.Resume(state.Requests["a"]); err != nil {
+	if state.Operations["a"], err = operation.Resume(state.Operations["a"]); err != nil {
 		t.Fatal(err)
 	}
 	if acted := carry(t, state, k); acted != "a a b b b" {
 		t.Errorf("after it was resumed acted %s", acted)
 	}
 	for line, want := range map[string]string{"a brief one g": "has already started and will finish shortly", "a brief made g": ""} {
-		if _, err := k.Pause(world(line).Requests["a"], "me"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if _, err := k.Pause(world(line).Operations["a"], "me"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", line, err, want)
 		}
 	}
-	if _, err := operation.Resume(world("a toy one g").Requests["a"]); err == nil {
+	if _, err := operation.Resume(world("a toy one g").Operations["a"]); err == nil {
 		t.Error("one that is not paused was resumed")
 	}
-	soon := world("a brief one g").Requests["a"]
+	soon := world("a brief one g").Operations["a"]
 	soon.Paused = "me"
 	if _, err := k.Pause(soon, "you"); err == nil || !strings.Contains(err.Error(), "already paused") {
 		t.Errorf("of one that was paused before it began: %v", err)
 	}
-	done := state.Requests["a"]
+	done := state.Operations["a"]
 	done.Paused = "me"
 	if _, err := k.Pause(done, "me"); err == nil || !strings.Contains(err.Error(), "has already finished") {
 		t.Errorf("of one that was paused and is done: %v", err)
 	}
 	for _, f := range []func(fleet.Operation) (fleet.Operation, error){operation.Resume, func(op fleet.Operation) (fleet.Operation, error) { return k.Pause(op, "me") }} {
-		if _, err := f(state.Requests["a"]); err == nil || !strings.Contains(err.Error(), "a has already finished: done") {
+		if _, err := f(state.Operations["a"]); err == nil || !strings.Contains(err.Error(), "a has already finished: done") {
 			t.Errorf("of one that is done: %v", err)
 		}
 	}
@@ -369,9 +369,9 @@ func TestAbort(t *testing.T) {
 	}
 	paused := func(also func(fleet.State)) func(fleet.State) {
 		return func(state fleet.State) {
-			op := state.Requests["a"]
+			op := state.Operations["a"]
 			op.Paused = "me"
-			state.Requests["a"] = op
+			state.Operations["a"] = op
 			if also != nil {
 				also(state)
 			}
@@ -393,11 +393,11 @@ func TestAbort(t *testing.T) {
 		"the first settings are":        {"a toy made g", settings, "has already started"},
 		"it is done":                    {"a toy done g", nil, "a has already finished"},
 		"another one rests upon it": {"a toy made g", func(state fleet.State) {
-			state.Requests["b"] = operation.New("b", "me", now, "toy", []string{"f", "g"})
+			state.Operations["b"] = operation.New("b", "me", now, "toy", []string{"f", "g"})
 		},
 			"b (a toy goes through f, g) was requested later; abort that first"},
-		"another one was there before":      {"a toy made g", func(state fleet.State) { state.Requests["B"] = operation.New("B", "me", now, "toy", []string{"g"}) }, ""},
-		"another one is about others":       {"a toy made g", func(state fleet.State) { state.Requests["b"] = operation.New("b", "me", now, "toy", []string{"f"}) }, ""},
+		"another one was there before":      {"a toy made g", func(state fleet.State) { state.Operations["B"] = operation.New("B", "me", now, "toy", []string{"g"}) }, ""},
+		"another one is about others":       {"a toy made g", func(state fleet.State) { state.Operations["b"] = operation.New("b", "me", now, "toy", []string{"f"}) }, ""},
 		"it cannot be taken back":           {"a brief made g", nil, "cannot be aborted"},
 		"nor can it now":                    {"a brief one g", nil, "has already started and will finish shortly"},
 		"it is done, and changed the group": {"a toy done g", members, "a has already finished"},
@@ -409,7 +409,7 @@ func TestAbort(t *testing.T) {
 			tc.edit(state)
 		}
 		state.Spec.Spec.Fleet.Name = "shop"
-		op, spec, err := kinds(nil).Abort(state, state.Requests["a"], "me")
+		op, spec, err := kinds(nil).Abort(state, state.Operations["a"], "me")
 		if spec.Spec.Fleet.Name != "shop" {
 			t.Errorf("%s: the spec is %+v", name, spec)
 		}
@@ -429,13 +429,13 @@ func TestTakenBack(t *testing.T) {
 	was := fleet.Spec{Groups: []fleet.GroupSpec{group("f", 1), group("g", 2), group("h", 3)}}
 	state := world("a brief made g h")
 	now := fleet.SpecRecord{Spec: was}
-	op := operation.Upon(now, now, state.Requests["a"])
+	op := operation.Upon(now, now, state.Operations["a"])
 	state.Spec.Spec = fleet.Spec{Groups: []fleet.GroupSpec{group("f", 7), group("g", 8)}} // h is removed, f was changed since
 	_, spec, err := kinds(nil).Abort(state, op, "me")
 	if d := cmp.Diff([]fleet.GroupSpec{group("f", 7), group("g", 2), group("h", 3)}, spec.Spec.Groups); d != "" || err != nil {
 		t.Errorf("%v: %s", err, d)
 	}
-	_, spec, _ = kinds(nil).Abort(state, operation.Upon(now, now, world("a brief made f").Requests["a"]), "me")
+	_, spec, _ = kinds(nil).Abort(state, operation.Upon(now, now, world("a brief made f").Operations["a"]), "me")
 	if d := cmp.Diff([]fleet.GroupSpec{group("f", 1), group("g", 8)}, spec.Spec.Groups); d != "" {
 		t.Error(d)
 	}

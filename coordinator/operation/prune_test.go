@@ -40,10 +40,10 @@ func TestPrunable(t *testing.T) {
 		"not once dismissed":       {[]fleet.Operation{partial, dismissed, other, other}, "0 1"},
 	} {
 		cluster := fleet.Group{Cluster: &fleet.Layout{}}
-		state := fleet.State{Requests: map[string]fleet.Operation{}, Groups: map[string]fleet.Group{"a": cluster, "b": cluster}}
+		state := fleet.State{Operations: map[string]fleet.Operation{}, Groups: map[string]fleet.Group{"a": cluster, "b": cluster}}
 		for i, op := range c.requests {
 			op.ID = strconv.Itoa(i)
-			state.Requests[op.ID] = op
+			state.Operations[op.ID] = op
 		}
 		if got := strings.Join(Prunable(state, 2), " "); got != c.want {
 			t.Errorf("%s: pruned %q, want %q", name, got, c.want)

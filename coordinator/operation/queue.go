@@ -27,7 +27,7 @@ func (k Kinds) Next(state fleet.State, o Options) (Step, bool) {
 		}
 		s, due := kind.Own(state, o)
 		atWork := func(op fleet.Operation) bool {
-			return op.Kind == kind.Name && Begun(op) && slices.ContainsFunc(s.Requests, func(own fleet.Operation) bool { return touches(op, own) })
+			return op.Kind == kind.Name && Begun(op) && slices.ContainsFunc(s.Operations, func(own fleet.Operation) bool { return touches(op, own) })
 		}
 		if due && !slices.ContainsFunc(open, atWork) {
 			return s, true
@@ -81,7 +81,7 @@ func (k Kind) queuedTooLong(state fleet.State, op fleet.Operation, o Options) bo
 // Open returns the unfinished operations, oldest first.
 func Open(state fleet.State) []fleet.Operation {
 	var out []fleet.Operation
-	for _, op := range state.Requests {
+	for _, op := range state.Operations {
 		if op.Phase != fleet.OperationDone {
 			out = append(out, op)
 		}
@@ -120,7 +120,7 @@ func (k Kinds) isBrief(op fleet.Operation) bool {
 // concurrently.
 func (k Kinds) blockerOf(state fleet.State, op fleet.Operation, open []fleet.Operation) *fleet.Operation {
 	kind, _ := k.Of(op.Kind)
-	followsRepair := kind.Mends && !Begun(op) && slices.ContainsFunc(open, func(other fleet.Operation) bool {
+	followsRepair := kind.Repairs && !Begun(op) && slices.ContainsFunc(open, func(other fleet.Operation) bool {
 		return other.Kind == op.Kind && Begun(other) && touches(other, op)
 	})
 	for _, other := range open {

@@ -20,10 +20,10 @@ func waiting(state fleet.State) map[string]string {
 		}
 	}
 	for s, due := k.Next(state, operation.Options{}); due; s, due = k.Next(state, operation.Options{}) {
-		state.Requests[s.Requests[0].ID] = s.Requests[0]
+		state.Operations[s.Operations[0].ID] = s.Operations[0]
 	}
 	waits := map[string]string{}
-	for id, op := range state.Requests {
+	for id, op := range state.Operations {
 		if rest, found := strings.CutPrefix(op.Waits, "waiting for "); found {
 			waits[id] = rest[:1]
 		}
@@ -74,7 +74,7 @@ func TestWaitingStopsTheDeadline(t *testing.T) {
 		{"a rollout waves g", "b failover begun g"}:       false,
 	} {
 		state := world(lines[:]...)
-		if waiting(state); state.Requests["a"].Resumed != want {
+		if waiting(state); state.Operations["a"].Resumed != want {
 			t.Errorf("%q: its time counts from the start again: %t, want %t", lines, !want, want)
 		}
 	}
@@ -87,9 +87,9 @@ func TestWhoWaitsForARestore(t *testing.T) {
 	} {
 		for _, id := range []string{"a", "c"} { // older and newer
 			state := world(id+" "+line, "b restore begun")
-			restore := state.Requests["b"]
+			restore := state.Operations["b"]
 			restore.Into = "g"
-			state.Requests["b"] = restore
+			state.Operations["b"] = restore
 			if got := waiting(state); got["b"] != "" || (got[id] == "b") != waits {
 				t.Errorf("%s %s: %v", id, line, got)
 			}
@@ -113,8 +113,8 @@ func TestOnlyItsCommandEndsARestore(t *testing.T) {
 
 func TestAChangeCanBeAbortedDuringARestore(t *testing.T) {
 	state := world("a move-slots made g")
-	state.Requests["b"] = fleet.Operation{ID: "b", Kind: fleet.OperationRestore, Into: "g", Phase: fleet.OperationRunning}
-	if _, _, err := all.All().Abort(state, state.Requests["a"], "me"); err != nil {
+	state.Operations["b"] = fleet.Operation{ID: "b", Kind: fleet.OperationRestore, Into: "g", Phase: fleet.OperationRunning}
+	if _, _, err := all.All().Abort(state, state.Operations["a"], "me"); err != nil {
 		t.Error(err)
 	}
 }

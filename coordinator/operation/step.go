@@ -16,7 +16,7 @@ func Advance(state fleet.State, op fleet.Operation, next fleet.OperationPhase, w
 	}
 	op.Phase, op.Since = next, state.Now
 	op.SetWaits("")
-	return Step{Requests: []fleet.Operation{op}}, true
+	return Step{Operations: []fleet.Operation{op}}, true
 }
 
 // Wait records why op is waiting. It returns false if the reason is unchanged.
@@ -25,14 +25,14 @@ func Wait(op fleet.Operation, why string) (Step, bool) {
 		return Step{}, false
 	}
 	op.SetWaits(why)
-	return Step{Requests: []fleet.Operation{op}}, true
+	return Step{Operations: []fleet.Operation{op}}, true
 }
 
 // Halt stops op until an operator resumes it. A halted operation blocks no others.
 func Halt(op fleet.Operation, why string) (Step, bool) {
 	op.Halted = true
 	op.SetWaits("halted: " + why)
-	return Step{Requests: []fleet.Operation{op}}, true
+	return Step{Operations: []fleet.Operation{op}}, true
 }
 
 // Finish completes op. refused marks it as not carried out.
@@ -47,7 +47,7 @@ func Finish(state fleet.State, op fleet.Operation, refused bool, outcome string)
 	if op.Kind == fleet.OperationAdopt {
 		op.Rotation.Sealed = ""
 	}
-	return Step{Requests: []fleet.Operation{op}}, true
+	return Step{Operations: []fleet.Operation{op}}, true
 }
 
 // Event returns an event about op.
@@ -63,7 +63,7 @@ func Completed(state fleet.State, group string, op fleet.Operation, change, outc
 // Describe describes op, or returns the name of its kind if that is unknown.
 func (k Kinds) Describe(op fleet.Operation) string {
 	if kind, known := k.Of(op.Kind); known {
-		return kind.Words(op)
+		return kind.Describe(op)
 	}
 	return string(op.Kind)
 }

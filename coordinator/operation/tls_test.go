@@ -18,12 +18,12 @@ func TestTLSHoldsUpNoOtherKind(t *testing.T) {
 			return operation.Advance(state, op, fleet.OperationRunning, "")
 		}
 		begun := []fleet.OperationPhase{fleet.OperationRunning}
-		all := operation.Kinds{{Name: fleet.OperationTLS, Phases: begun, Next: next, Words: func(fleet.Operation) string { return "" }}, {Name: fleet.OperationReplace, Next: next}}
-		s, _ := all.Next(fleet.State{Spec: &fleet.SpecRecord{}, Requests: map[string]fleet.Operation{
+		all := operation.Kinds{{Name: fleet.OperationTLS, Phases: begun, Next: next, Describe: func(fleet.Operation) string { return "" }}, {Name: fleet.OperationReplace, Next: next}}
+		s, _ := all.Next(fleet.State{Spec: &fleet.SpecRecord{}, Operations: map[string]fleet.Operation{
 			"a": {ID: "a", Kind: fleet.OperationTLS, Phase: fleet.OperationRunning, Groups: []string{"main"}},
 			"b": {ID: "b", Kind: kind, Phase: fleet.OperationPending, Groups: []string{"main"}},
 		}}, operation.Options{})
-		if got := s.Requests[0].Waits; (got != "") != waits {
+		if got := s.Operations[0].Waits; (got != "") != waits {
 			t.Errorf("%s: %q", kind, got)
 		}
 	}

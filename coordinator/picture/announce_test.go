@@ -35,7 +35,7 @@ func TestOnlyRunningCoordinatorsAreListed(t *testing.T) {
 		listedAfter := func(wait time.Duration, want ...string) []consul.Entry {
 			t.Helper()
 			time.Sleep(wait)
-			if p, err := f.Now(ctx); err != nil || !slices.Equal(p.Coordinators, want) || len(p.World.Problems) > 0 {
+			if p, err := f.Now(ctx); err != nil || !slices.Equal(p.Coordinators, want) || len(p.State.Problems) > 0 {
 				t.Errorf("want %v, got %+v, %v", want, p, err)
 			}
 			entries, err := client.List(ctx, prefix)

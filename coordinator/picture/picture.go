@@ -13,15 +13,15 @@ type Picture struct {
 	// Number increases with each snapshot.
 	Number uint64
 	// State includes the proxies, the leader and failing Consul checks, but not Services.
-	World fleet.State
+	State fleet.State
 	// Groups are the assessments of `redfleet status`, without the services check.
 	Groups []fleet.Assessment
 	// Coordinators are the names of those that run Announce, sorted.
 	Coordinators []string
 	// Events is keyed by ID.
 	Events map[string]fleet.Event
-	// Said is when the content of each node's report last changed, if known.
-	Said map[string]time.Time
+	// ReportChanged is when the content of each node's report last changed, if known.
+	ReportChanged map[string]time.Time
 	// AsOf is when Consul last confirmed the snapshot, or zero. Away is the error while Consul is
 	// unavailable.
 	AsOf time.Time

@@ -191,13 +191,13 @@ func (r *reader) buildSnapshot(ctx context.Context, now time.Time) *Picture {
 	if state.Leader == nil {
 		state.Leader = new(string)
 	}
-	p := &Picture{Events: records.Events(r.keys, "", entries), Said: r.changeTimes(state), AsOf: r.polledAt}
+	p := &Picture{Events: records.Events(r.keys, "", entries), ReportChanged: r.changeTimes(state), AsOf: r.polledAt}
 	p.Coordinators = announced(r.keys, r.unmirrored)
 	if r.source.Mirror != nil {
 		r.source.Mirror.Sign(state)
 	}
 	r.source.Follow(ctx, r.entries, state, true)
-	p.World, p.Groups = state, fleetstatus.WithProxies(state, assess.Fleet(state))
+	p.State, p.Groups = state, fleetstatus.WithProxies(state, assess.Fleet(state))
 	return p
 }
 
@@ -207,7 +207,7 @@ func (r *reader) changeTimes(state fleet.State) map[string]time.Time {
 	for node, rec := range state.Reports {
 		at[node], message[node] = rec.Report.At, rec.ChangeIndex
 		if rec.ChangeIndex != 0 && rec.ChangeIndex == r.changeIndex[node] {
-			at[node] = r.last.Said[node]
+			at[node] = r.last.ReportChanged[node]
 		}
 	}
 	r.changeIndex = message

@@ -142,7 +142,7 @@ func TestAdoptionAwaitsItsTurn(t *testing.T) {
 	} {
 		state := adopttest.Group("1", "2", "3")
 		rec := adopt.Record(nil, "shop", adopt.Find(state, adopt.Ask{Fleet: "shop", Group: "main"}), "sealed")
-		state.Spec, state.Requests = &rec, map[string]fleet.Operation{"a": {ID: "a", Kind: tc.kind, Phase: tc.phase, Groups: []string{tc.group}, Paused: tc.paused}}
+		state.Spec, state.Operations = &rec, map[string]fleet.Operation{"a": {ID: "a", Kind: tc.kind, Phase: tc.phase, Groups: []string{tc.group}, Paused: tc.paused}}
 		if p := Next(state, func() string { return "id" }); len(p.Create) != tc.created {
 			t.Errorf("%s: %d records are made, want %d", name, len(p.Create), tc.created)
 		}
@@ -153,7 +153,7 @@ func TestAdoptionAwaitsItsTurn(t *testing.T) {
 func TestAdoptionAwaitsItsOwnTurn(t *testing.T) {
 	other := fleet.Operation{Kind: fleet.OperationAdopt, Phase: fleet.OperationRunning, Groups: []string{"other"}}
 	own := fleet.Operation{Kind: fleet.OperationAdopt, Phase: fleet.OperationRunning, Groups: []string{"main"}, Paused: "by an operator"}
-	if !awaitsTurn(fleet.State{Requests: map[string]fleet.Operation{"other": other, "own": own}}, "main") {
+	if !awaitsTurn(fleet.State{Operations: map[string]fleet.Operation{"other": other, "own": own}}, "main") {
 		t.Error("a paused adoption continues, since that of another group has begun")
 	}
 }

@@ -38,7 +38,7 @@ func turnOf(state fleet.State, g *fleet.InstanceGoal) (node string) {
 			node = m.Node
 		}
 	}
-	for _, op := range state.Requests {
+	for _, op := range state.Operations {
 		begun := op.Phase != fleet.OperationPending && op.Phase != fleet.OperationDone
 		if begun && !op.Rotates() && !op.Halted && op.Paused == "" && slices.Contains(op.Groups, g.Group) {
 			return ""

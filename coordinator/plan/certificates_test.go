@@ -18,7 +18,7 @@ func TestWhoseTurnToRecertify(t *testing.T) {
 		return func(state fleet.State) {
 			op := fleet.Operation{Kind: fleet.OperationFailover, Phase: fleet.OperationRunning, Groups: []string{at.Group}}
 			edit(&op)
-			state.Requests["r"] = op
+			state.Operations["r"] = op
 		}
 	}
 	for name, tc := range map[string]struct {
@@ -48,7 +48,7 @@ func TestWhoseTurnToRecertify(t *testing.T) {
 		"the one that waits for it": {request(func(op *fleet.Operation) { op.Kind = fleet.OperationCertify }), "n2"},
 	} {
 		state, goals := at.Healthy(fleet.Sentinel, 3), map[string]*fleet.Goal{}
-		state.Requests, state.Silent = map[string]fleet.Operation{}, map[string]fleet.MissedCheck{}
+		state.Operations, state.Silent = map[string]fleet.Operation{}, map[string]fleet.MissedCheck{}
 		for node, goal := range state.Goals {
 			at.SentinelOn(state, node).Certificate = &fleet.CertificateReport{Due: node != "n1"}
 			for i := range goal.Instances {

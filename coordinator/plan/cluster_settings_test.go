@@ -32,7 +32,7 @@ func TestSettingsOnANodeWithBothRoles(t *testing.T) {
 	masters, replicas := []string{"n1:6379", "n2:6379", "n3:6379"}, []string{"n1:6380", "n2:6380", "n3:6380"}
 	for masterFirst, first := range map[bool][]string{true: masters, false: replicas} {
 		state := assesstest.HealthyCluster(3, 3, 1)
-		state.Requests = map[string]fleet.Operation{"r": {Since: state.Now}}
+		state.Operations = map[string]fleet.Operation{"r": {Since: state.Now}}
 		assesstest.EditGroup(state, func(g *fleet.Group) { g.Settings = &fleet.Settings{Change: 1, Request: "r", MasterFirst: masterFirst} })
 		for range 2 {
 			if got := withChange(state); !slices.Equal(got, first) {

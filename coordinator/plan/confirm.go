@@ -21,7 +21,7 @@ const recheckReason = "every node of the group is rechecking its disk before the
 // A committed goal without the wait comes from an older coordinator. Its instances may have
 // started, so the decision is kept.
 func confirmElection(state fleet.State, g fleet.GroupSpec, rec fleet.Group, p *Plan) (next fleet.Group, moved bool) {
-	if rec.Looking == "" {
+	if rec.WhyWaiting == "" {
 		return rec, false
 	}
 	polled, begun := recheckedSince(state, g, rec)
@@ -29,7 +29,7 @@ func confirmElection(state fleet.State, g fleet.GroupSpec, rec fleet.Group, p *P
 		return rec, false
 	}
 	next = rec
-	next.Looking = ""
+	next.WhyWaiting = ""
 	if !begun {
 		candidates := elect.Candidates(g, elect.Reports(state, g))
 		for i := range candidates {
@@ -41,7 +41,7 @@ func confirmElection(state fleet.State, g fleet.GroupSpec, rec fleet.Group, p *P
 		case errors.Is(err, elect.ErrMissing):
 			return rec, false
 		case err != nil:
-			next.Looking = err.Error() // until an operator resolves it
+			next.WhyWaiting = err.Error() // until an operator resolves it
 		case (d.Rule == elect.RuleSpread || d.Rule == elect.RuleName) && stillCandidate(candidates, rec.Decision):
 			// The first choice is as good.
 		case d.Master != rec.Decision.Master:

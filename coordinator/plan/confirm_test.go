@@ -104,14 +104,14 @@ func TestSettle(t *testing.T) {
 			tc.edit(state)
 			state = carryOut(state, plan.Next(state, counter()))
 			rec := state.Groups["main"]
-			if rec.Decision.Node != tc.master || rec.Fresh != tc.fresh || (rec.Looking == "") != (tc.waits == "") || !strings.Contains(rec.Looking, tc.waits) {
+			if rec.Decision.Node != tc.master || rec.Fresh != tc.fresh || (rec.WhyWaiting == "") != (tc.waits == "") || !strings.Contains(rec.WhyWaiting, tc.waits) {
 				t.Errorf("%+v", rec)
 			}
 			if at := state.Reports[tc.master].Report.Address; rec.Decision.Master.Host != at {
 				t.Errorf("the master is to be at %s, and %s is at %s", rec.Decision.Master, tc.master, at)
 			}
 			for node, g := range state.Goals {
-				if seed := g.Instances[0].Seed; seed == nil || seed.Await != rec.Looking || seed.Master != rec.Decision.Master {
+				if seed := g.Instances[0].Seed; seed == nil || seed.Await != rec.WhyWaiting || seed.Master != rec.Decision.Master {
 					t.Errorf("the goal of %s is %+v", node, seed)
 				}
 			}
@@ -131,7 +131,7 @@ func TestSettleKeepsMastersApart(t *testing.T) {
 	state.Groups[assesstest.Group] = rec
 	state.Groups["other"] = fleet.Group{Format: fleet.Format, ID: "o", Name: "other", Phase: fleet.PhaseServing, Decision: fleet.Decision{Node: "n1"}}
 	state = carryOut(state, plan.Next(state, counter()))
-	if rec := state.Groups[assesstest.Group]; rec.Looking != "" || rec.Decision.Node != "n2" {
+	if rec := state.Groups[assesstest.Group]; rec.WhyWaiting != "" || rec.Decision.Node != "n2" {
 		t.Errorf("%+v", rec)
 	}
 }

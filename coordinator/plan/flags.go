@@ -17,8 +17,8 @@ func setFlags(goals map[string]*fleet.Goal, state fleet.State) {
 	}
 	type server struct{ node, group string }
 	rounds, resyncs := map[server]string{}, map[fleet.Addr]string{}
-	for _, id := range nodes(state.Requests) {
-		switch op := state.Requests[id]; {
+	for _, id := range nodes(state.Operations) {
+		switch op := state.Operations[id]; {
 		case op.Phase == fleet.OperationPending, op.Phase == fleet.OperationDone:
 		case op.Kind == fleet.OperationFailover:
 			for _, group := range op.Groups {

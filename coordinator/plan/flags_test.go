@@ -17,7 +17,7 @@ import (
 // marksAfter plans with op as the only operation and returns the drains and preferences in the
 // goals.
 func marksAfter(state fleet.State, op fleet.Operation) string {
-	state.Requests = map[string]fleet.Operation{"r": op}
+	state.Operations = map[string]fleet.Operation{"r": op}
 	for _, g := range plan.Next(state, func() string { return "new" }).Goals {
 		state.Goals[g.Node] = g
 	}

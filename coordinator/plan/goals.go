@@ -92,7 +92,7 @@ func seedOf(state fleet.State, rec fleet.Group) *fleet.Seed {
 	if rec.Phase == fleet.PhaseServing {
 		return nil
 	}
-	return &fleet.Seed{Master: rec.Decision.Master, Probe: rec.Probe, Fresh: rec.Fresh, Written: rec.Written, Await: rec.Looking}
+	return &fleet.Seed{Master: rec.Decision.Master, Probe: rec.Probe, Fresh: rec.Fresh, Written: rec.Written, Await: rec.WhyWaiting}
 }
 
 // goalOf returns a node's goal, creating it if needed.

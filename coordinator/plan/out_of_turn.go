@@ -26,7 +26,7 @@ func needsRolloutNow(state fleet.State, rec fleet.Group, node string, stands fle
 	}
 	onMaster, onReplica := newModulesRunOn(state, rec, stands)
 	noSuccessor := s.Rolling.Modules && onMaster && !onReplica
-	op := state.Requests[s.Request]
+	op := state.Operations[s.Request]
 	repairs := lacksEngine || s.Rolling.Modules || op.Paused == "" && !op.Halted
 	due := func(node string, id fleet.InstanceID) bool {
 		return state.Reports[node].Alive &&

@@ -86,8 +86,8 @@ func TestRolloutOutOfTurn(t *testing.T) {
 	var (
 		n2Skipped   = func(g rollingGroup) { g.server("n2").Skipped = true }
 		n3Skipped   = func(g rollingGroup) { g.server("n3").Skipped = true }
-		paused      = func(g rollingGroup) { g.Requests["rollout"] = fleet.Operation{Paused: "by an operator"} }
-		halted      = func(g rollingGroup) { g.Requests["rollout"] = fleet.Operation{Halted: true} }
+		paused      = func(g rollingGroup) { g.Operations["rollout"] = fleet.Operation{Paused: "by an operator"} }
+		halted      = func(g rollingGroup) { g.Operations["rollout"] = fleet.Operation{Halted: true} }
 		n2sTurn     = func(g rollingGroup) { g.settings.Rolling.Given = []string{"n2"} }
 		n2Syncs     = func(g rollingGroup) { g.server("n2").Link = "down" }
 		n3Syncs     = func(g rollingGroup) { g.server("n3").Link, g.server("n3").ReplicaPriority = "down", 0 }

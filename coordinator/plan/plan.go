@@ -136,11 +136,11 @@ func advance(state, own fleet.State, g fleet.GroupSpec, mint Mint, p *Plan) (fle
 		return withMasterReturn(own, g, rec, p), true
 	}
 	if own.Site(g.Name).Dormant() { // a dormant site has no master and must get no seed
-		rec.Phase, rec.Since, rec.Looking, rec.Probe = fleet.PhaseServing, state.Now, "", ""
+		rec.Phase, rec.Since, rec.WhyWaiting, rec.Probe = fleet.PhaseServing, state.Now, "", ""
 		p.Update = append(p.Update, rec)
 		return rec, true
 	}
-	if settled, moved := confirmElection(state, g, rec, p); moved || settled.Looking != "" {
+	if settled, moved := confirmElection(state, g, rec, p); moved || settled.WhyWaiting != "" {
 		return settled, true
 	}
 	a := assess.Group(own, g.Name)
@@ -193,7 +193,7 @@ func electGroup(state fleet.State, g fleet.GroupSpec, mint Mint, p *Plan) (fleet
 	rec := fleet.Group{
 		Format: fleet.Format, ID: mint(), Name: g.Name, Topology: g.Topology,
 		Decision: d, Phase: fleet.PhaseStarting, Since: state.Now, CredentialsVersion: 1, Probe: mint(),
-		Fresh: noData(candidates), Looking: recheckReason, TLS: g.InitialTLSMode(), MemoryLimit: chooseMemory(state, g, nil),
+		Fresh: noData(candidates), WhyWaiting: recheckReason, TLS: g.InitialTLSMode(), MemoryLimit: chooseMemory(state, g, nil),
 	}
 	p.Create = append(p.Create, rec)
 	e := fleet.Event{At: state.Now, Group: g.Name, Node: d.Node, What: "initial master is " + d.Node, Why: d.Reason}

@@ -11,8 +11,8 @@ import (
 // Queued requests count too, since a group elected from the old spec would be stopped immediately.
 func Leaving(state fleet.State) map[string]fleet.Operation {
 	out := map[string]fleet.Operation{}
-	for _, id := range slices.Sorted(maps.Keys(state.Requests)) {
-		op := state.Requests[id]
+	for _, id := range slices.Sorted(maps.Keys(state.Operations)) {
+		op := state.Operations[id]
 		if op.Phase == fleet.OperationDone || op.Kind != fleet.OperationRemove && op.Kind != fleet.OperationRemake {
 			continue
 		}

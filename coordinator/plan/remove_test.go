@@ -45,7 +45,7 @@ func TestRemoveAGroup(t *testing.T) {
 	assesstest.Edit(state, "n3", func(r *fleet.ReportRecord) { r.Alive = false })
 	spec := *state.Spec
 	state.Spec = &fleet.SpecRecord{Format: fleet.Format, Spec: fleet.Spec{Fleet: spec.Spec.Fleet}}
-	state.Requests = map[string]fleet.Operation{"r1": operation.New("r1", "me", state.Now, fleet.OperationRemove, []string{assesstest.Group})}
+	state.Operations = map[string]fleet.Operation{"r1": operation.New("r1", "me", state.Now, fleet.OperationRemove, []string{assesstest.Group})}
 	running := func(node string, id fleet.InstanceID) bool {
 		for _, i := range state.Goals[node].Instances {
 			if i.ID == id {
@@ -63,8 +63,8 @@ func TestRemoveAGroup(t *testing.T) {
 		if !due {
 			t.Fatal("the request stands still")
 		}
-		for _, op := range s.Requests {
-			state.Requests[op.ID] = op
+		for _, op := range s.Operations {
+			state.Operations[op.ID] = op
 		}
 		for _, name := range s.Remove {
 			delete(state.Groups, name)
@@ -83,8 +83,8 @@ func TestRemoveAGroup(t *testing.T) {
 	}
 	handle(state, "n2")
 	next()
-	if len(state.Groups) > 0 || state.Requests["r1"].Phase != fleet.OperationDone {
-		t.Fatalf("the group is there still: %+v", state.Requests)
+	if len(state.Groups) > 0 || state.Operations["r1"].Phase != fleet.OperationDone {
+		t.Fatalf("the group is there still: %+v", state.Operations)
 	}
 	state = carryOut(state, plan.Next(state, counter()))
 	for node, want := range map[string]int{"n1": 0, "n2": 2, "n3": 2} {
@@ -115,7 +115,7 @@ func TestRemoveAGroup(t *testing.T) {
 		})
 	}
 	state = carryOut(state, plan.Next(state, counter()))
-	if checking := state.Groups[assesstest.Group].Looking; checking != "" {
+	if checking := state.Groups[assesstest.Group].WhyWaiting; checking != "" {
 		t.Errorf("no instance starts: %s", checking)
 	}
 	assesstest.Edit(state, "n3", func(r *fleet.ReportRecord) { r.Alive = true })
@@ -144,10 +144,10 @@ func TestLeaving(t *testing.T) {
 		"the second has":             {[]asked{{fleet.OperationRemake, fleet.OperationPending}, {fleet.OperationRemove, fleet.OperationRunning}}, "r1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			state := fleet.State{Requests: map[string]fleet.Operation{}}
+			state := fleet.State{Operations: map[string]fleet.Operation{}}
 			for i, a := range tc.requests {
 				id := fmt.Sprint("r", i)
-				state.Requests[id] = fleet.Operation{ID: id, Kind: a.kind, Phase: a.phase, Groups: []string{assesstest.Group}}
+				state.Operations[id] = fleet.Operation{ID: id, Kind: a.kind, Phase: a.phase, Groups: []string{assesstest.Group}}
 			}
 			if op, leaves := plan.Leaving(state)[assesstest.Group]; op.ID != tc.want || leaves != (tc.want != "") {
 				t.Errorf("it leaves by %q, want %q", op.ID, tc.want)
@@ -194,7 +194,7 @@ func TestAGroupGoesInEachPhase(t *testing.T) {
 		fleet.OperationLeaving: true, fleet.OperationForgetting: true, fleet.OperationSettling: true,
 	} {
 		state := served(t)
-		state.Requests = map[string]fleet.Operation{"r1": {ID: "r1", Kind: fleet.OperationRemove, Groups: []string{assesstest.Group}, Phase: phase}}
+		state.Operations = map[string]fleet.Operation{"r1": {ID: "r1", Kind: fleet.OperationRemove, Groups: []string{assesstest.Group}, Phase: phase}}
 		state = carryOut(state, plan.Next(state, counter()))
 		if i := state.Goals["n2"].Instances[0]; i.Removed != stops || (i.Assigned == fleet.Held) != stops {
 			t.Errorf("%s: the goal of %s on n2 is %s, removed: %v", phase, i.ID, i.Assigned, i.Removed)
@@ -221,7 +221,7 @@ func TestTheRecordOfARemovedGroup(t *testing.T) {
 			state := served(t)
 			assesstest.EditGroup(state, func(g *fleet.Group) { g.Members = tc.members })
 			state = carryOut(state, plan.Next(state, counter()))
-			state.Requests = map[string]fleet.Operation{"r1": {ID: "r1", Kind: tc.kind, Groups: []string{assesstest.Group}, Phase: fleet.OperationRunning}}
+			state.Operations = map[string]fleet.Operation{"r1": {ID: "r1", Kind: tc.kind, Groups: []string{assesstest.Group}, Phase: fleet.OperationRunning}}
 			p := plan.Next(state, counter())
 			if len(p.Update) > 0 {
 				t.Errorf("while its master runs the record is %+v", p.Update)
@@ -252,7 +252,7 @@ func TestWhatIsLeftOfAFormerGroup(t *testing.T) {
 		goal.Instances = append(slices.Clone(goal.Instances), former)
 		state.Goals[node] = goal
 	}
-	state.Requests = map[string]fleet.Operation{"r1": {ID: "r1", Kind: fleet.OperationRemove, Groups: []string{assesstest.Group}, Phase: fleet.OperationRunning}}
+	state.Operations = map[string]fleet.Operation{"r1": {ID: "r1", Kind: fleet.OperationRemove, Groups: []string{assesstest.Group}, Phase: fleet.OperationRunning}}
 	state = carryOut(state, plan.Next(state, counter()))
 	for node, want := range map[string]bool{"n2": false, "n3": true} {
 		reported := slices.ContainsFunc(state.Goals[node].Instances, func(i fleet.InstanceGoal) bool { return i.GroupID == "former" && i.Removed })
@@ -267,7 +267,7 @@ func TestWhatIsLeftOfAFormerGroup(t *testing.T) {
 func TestRemoveAGroupWhoseRecordWasLost(t *testing.T) {
 	state := served(t)
 	clear(state.Groups)
-	state.Requests = map[string]fleet.Operation{"r1": {ID: "r1", Kind: fleet.OperationRemove, Groups: []string{assesstest.Group}, Phase: fleet.OperationRunning}}
+	state.Operations = map[string]fleet.Operation{"r1": {ID: "r1", Kind: fleet.OperationRemove, Groups: []string{assesstest.Group}, Phase: fleet.OperationRunning}}
 	for _, stopped := range []int{5, 6} { // the master stops last
 		p := plan.Next(state, counter())
 		if len(p.Create)+len(p.Update) > 0 {

@@ -100,7 +100,7 @@ func unset(stands fleet.InstanceGoal, next fleet.Directives) []string {
 // replicas first and a smaller one to the master, so that a promoted replica always has enough
 // memory for the data.
 func mayGetSettings(state fleet.State, rec fleet.Group, node string, inst fleet.InstanceGoal) bool {
-	if state.Now.Sub(state.Requests[rec.Settings.Request].Since) > settingsTurnTimeout {
+	if state.Now.Sub(state.Operations[rec.Settings.Request].Since) > settingsTurnTimeout {
 		return true
 	}
 	first := isMaster(state, node, inst) == rec.Settings.MasterFirst

@@ -57,7 +57,7 @@ func TestWhoseTurnItIs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			state := planned(t, fleet.Sentinel)
 			before, after := fleet.Directives{"maxmemory": {"1gb"}}, fleet.Directives{"maxmemory": {"2gb"}}
-			state.Requests = map[string]fleet.Operation{"r1": {ID: "r1", Kind: fleet.OperationSettings, Groups: []string{assesstest.Group}, Phase: fleet.OperationRunning, Since: state.Now}}
+			state.Operations = map[string]fleet.Operation{"r1": {ID: "r1", Kind: fleet.OperationSettings, Groups: []string{assesstest.Group}, Phase: fleet.OperationRunning, Since: state.Now}}
 			assesstest.EditGroup(state, func(g *fleet.Group) {
 				g.Settings = &fleet.Settings{Change: 1, Request: "r1", Config: after, MasterFirst: tc.masterFirst}
 			})

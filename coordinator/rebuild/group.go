@@ -30,7 +30,7 @@ func (p *Plan) group(f Found, state fleet.State, name string) {
 	}
 	if s := newest.Seed; s != nil { // the group resumes forming
 		rec.Phase, rec.WriteProved, rec.Probe = fleet.PhaseStarting, false, s.Probe
-		rec.Fresh, rec.Written, rec.Looking = s.Fresh, s.Written, s.Await
+		rec.Fresh, rec.Written, rec.WhyWaiting = s.Fresh, s.Written, s.Await
 		rec.Decision.Master, rec.Decision.Node = s.Master, fleet.NodeAt(newest.Servers, s.Master)
 		rec.Decision.Reason = "the group was still forming, and its nodes' goals name this node as the elected master"
 	}
@@ -172,7 +172,7 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 		created := &p.Groups[len(p.Groups)-1]
 		created.CredentialsVersion = min(rec.CredentialsVersion, best.Version)
 		created.TwoPasswords = best.Second() != ""
-		created.Machines = best.Machines
+		created.KeyNodes = best.KeyNodes
 		created.UserList = best.Users.UserList()
 		g := &p.Spec.Groups[len(p.Spec.Groups)-1]
 		g.Users, g.DefaultUser = created.UserList.Users, created.UserList.Default.Spec()

@@ -59,7 +59,7 @@ func Merge(state fleet.State, offers map[string]fleet.Recovery, newID func() str
 			return s
 		}
 	}
-	if s := m.endReversedDrains(); len(s.Requests) > 0 {
+	if s := m.endReversedDrains(); len(s.Operations) > 0 {
 		return s
 	}
 	s := Step{Undecided: m.undecided}
@@ -174,7 +174,7 @@ func (m merger) removedGroup(rec fleet.Group) (Step, bool) {
 		op := operation.New(m.newID(), restoredBy, m.state.Now, fleet.OperationRemove, []string{rec.Name})
 		op = operation.Upon(m.spec(), spec, op)
 		op.Paused = restoredBy
-		s := Step{Step: operation.Step{Requests: []fleet.Operation{op}}, Spec: &spec}
+		s := Step{Step: operation.Step{Operations: []fleet.Operation{op}}, Spec: &spec}
 		return m.withEvent(s, rec.Name, "its unfinished removal", "to stop the remaining instances, run redfleet operations resume "+op.ID), true
 	case !runs:
 		for _, node := range without {
@@ -312,11 +312,11 @@ func (m merger) endOperations(group string, outdated func(fleet.Operation) bool)
 		s.Events = append(s.Events, operation.Event(m.state, group, op, "operation "+op.ID+" ended for group "+group, why))
 		if len(op.Groups) > 1 {
 			op.Groups = slices.DeleteFunc(slices.Clone(op.Groups), func(name string) bool { return name == group })
-			s.Requests = append(s.Requests, op)
+			s.Operations = append(s.Operations, op)
 			continue
 		}
 		ended, _ := operation.Finish(m.state, op, true, why)
-		s.Requests = append(s.Requests, ended.Requests...)
+		s.Operations = append(s.Operations, ended.Operations...)
 	}
 	return s
 }

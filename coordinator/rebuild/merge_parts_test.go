@@ -66,10 +66,10 @@ func TestMergeSharedSentinels(t *testing.T) {
 	} {
 		state := at.Healthy(fleet.Sentinel, 3)
 		at.EditGroup(state, func(g *fleet.Group) { g.Adopted = &fleet.Adoption{Shared: tc.stored} })
-		state.Requests["old"] = fleet.Operation{ID: "old", Kind: fleet.OperationUnshare, Groups: []string{at.Group}, Phase: "sharing"}
+		state.Operations["old"] = fleet.Operation{ID: "old", Kind: fleet.OperationUnshare, Groups: []string{at.Group}, Phase: "sharing"}
 		merge(t, &state, lose(state, func(_ string, i *fleet.InstanceGoal) { i.Shared = tc.offered }))
-		if d := cmp.Diff(tc.want, serverOn(state, "n1").Shared); d != "" || state.Requests["old"].Refused != (tc.want != tc.stored) {
-			t.Errorf("%s: operation %+v; %s", name, state.Requests["old"], d)
+		if d := cmp.Diff(tc.want, serverOn(state, "n1").Shared); d != "" || state.Operations["old"].Refused != (tc.want != tc.stored) {
+			t.Errorf("%s: operation %+v; %s", name, state.Operations["old"], d)
 		}
 	}
 }

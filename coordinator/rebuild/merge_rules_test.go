@@ -58,7 +58,7 @@ func TestMergedGoalInstances(t *testing.T) {
 	} {
 		state := fleet.State{Control: &fleet.Control{}, Groups: map[string]fleet.Group{"g": {Name: "g", ID: "G"}}}
 		if tc.leaving {
-			state.Requests = map[string]fleet.Operation{"r": {Kind: fleet.OperationRemove, Groups: []string{"g"}, Phase: fleet.OperationRunning}}
+			state.Operations = map[string]fleet.Operation{"r": {Kind: fleet.OperationRemove, Groups: []string{"g"}, Phase: fleet.OperationRunning}}
 		}
 		got := merger{state: state}.mergeGoal(fleet.Goal{Instances: tc.stored}, fleet.Goal{Instances: tc.offered})
 		if d := cmp.Diff(tc.want, got.Instances); d != "" {
@@ -120,7 +120,7 @@ func TestRemovedGroupEvidence(t *testing.T) {
 		switch {
 		case due && len(s.Remove) > 0:
 			got = "forget"
-		case due && s.Requests[0].Paused != "":
+		case due && s.Operations[0].Paused != "":
 			got = "paused removal"
 		case m.undecided["n1"] != "":
 			got = "undecided"
@@ -163,9 +163,9 @@ func TestAddedGroupEndsRemovalsOfAnEarlierGroup(t *testing.T) {
 	t.Parallel()
 	for kind, want := range map[fleet.OperationKind]int{fleet.OperationRemake: 1, fleet.OperationRemove: 1, fleet.OperationPurge: 1, fleet.OperationSettings: 0} {
 		m := withoutRecords()
-		m.state.Requests = map[string]fleet.Operation{"r": {ID: "r", Kind: kind, Groups: []string{"zz"}, Phase: fleet.OperationRunning}}
-		if s, due := m.addedGroup("zz"); !due || len(s.Groups) != 1 || len(s.Requests) != want || want > 0 && !s.Requests[0].Refused {
-			t.Errorf("%s: restored: %v; the operations are %+v", kind, due, s.Requests)
+		m.state.Operations = map[string]fleet.Operation{"r": {ID: "r", Kind: kind, Groups: []string{"zz"}, Phase: fleet.OperationRunning}}
+		if s, due := m.addedGroup("zz"); !due || len(s.Groups) != 1 || len(s.Operations) != want || want > 0 && !s.Operations[0].Refused {
+			t.Errorf("%s: restored: %v; the operations are %+v", kind, due, s.Operations)
 		}
 	}
 }
@@ -207,10 +207,10 @@ func TestSpecTakesOnlyPasswordsThatCameFromFiles(t *testing.T) {
 
 func TestOperationContinuesForItsOtherGroups(t *testing.T) {
 	t.Parallel()
-	state := fleet.State{Requests: map[string]fleet.Operation{"r": {ID: "r", Groups: []string{"a", "b", "c"}, Phase: fleet.OperationRunning}}}
+	state := fleet.State{Operations: map[string]fleet.Operation{"r": {ID: "r", Groups: []string{"a", "b", "c"}, Phase: fleet.OperationRunning}}}
 	s := merger{state: state}.endOperations("b", func(fleet.Operation) bool { return true })
-	if len(s.Requests) != 1 || !slices.Equal(s.Requests[0].Groups, []string{"a", "c"}) {
-		t.Errorf("the operations are %+v", s.Requests)
+	if len(s.Operations) != 1 || !slices.Equal(s.Operations[0].Groups, []string{"a", "c"}) {
+		t.Errorf("the operations are %+v", s.Operations)
 	}
 }
 
@@ -219,9 +219,9 @@ func TestOperationThatMadeTheOfferedLayoutContinues(t *testing.T) {
 	state, later := at.HealthyCluster(8, 3, 1), at.HealthyCluster(8, 4, 1)
 	commit(state)
 	at.Layout(later).Change, at.Layout(later).Request = 1, "scale"
-	state.Requests["scale"] = fleet.Operation{ID: "scale", Kind: fleet.OperationScale, Groups: []string{at.Group}, Phase: fleet.OperationRunning}
-	if s := Merge(state, lose(later, func(string, *fleet.InstanceGoal) {}), newID); len(s.Groups) != 1 || len(s.Requests) > 0 {
-		t.Errorf("groups %+v, operations %+v", s.Groups, s.Requests)
+	state.Operations["scale"] = fleet.Operation{ID: "scale", Kind: fleet.OperationScale, Groups: []string{at.Group}, Phase: fleet.OperationRunning}
+	if s := Merge(state, lose(later, func(string, *fleet.InstanceGoal) {}), newID); len(s.Groups) != 1 || len(s.Operations) > 0 {
+		t.Errorf("groups %+v, operations %+v", s.Groups, s.Operations)
 	}
 }
 

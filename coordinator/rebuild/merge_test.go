@@ -45,8 +45,8 @@ func merge(t *testing.T, state *fleet.State, offers map[string]fleet.Recovery) (
 		for _, g := range s.Groups {
 			state.Groups[g.Name] = g
 		}
-		for _, op := range s.Requests {
-			state.Requests[op.ID] = op
+		for _, op := range s.Operations {
+			state.Operations[op.ID] = op
 		}
 		for _, name := range s.Remove {
 			delete(state.Groups, name)
@@ -82,10 +82,10 @@ func TestMergeScaleOut(t *testing.T) {
 	commit(state)
 	later := at.HealthyCluster(8, 4, 1)
 	at.Layout(later).Change = 1
-	state.Requests["old"] = fleet.Operation{ID: "old", Kind: fleet.OperationReshard, Groups: []string{at.Group}, Phase: fleet.OperationMoving}
+	state.Operations["old"] = fleet.Operation{ID: "old", Kind: fleet.OperationReshard, Groups: []string{at.Group}, Phase: fleet.OperationMoving}
 	events, _ := merge(t, &state, lose(later, func(string, *fleet.InstanceGoal) {}))
-	if len(at.Layout(state).Shards) != 4 || state.Spec.Spec.Groups[0].Shards != 4 || !state.Requests["old"].Refused || !strings.Contains(events, "cluster rebalance main") {
-		t.Errorf("layout %+v, operation %+v, events:\n%s", at.Layout(state), state.Requests["old"], events)
+	if len(at.Layout(state).Shards) != 4 || state.Spec.Spec.Groups[0].Shards != 4 || !state.Operations["old"].Refused || !strings.Contains(events, "cluster rebalance main") {
+		t.Errorf("layout %+v, operation %+v, events:\n%s", at.Layout(state), state.Operations["old"], events)
 	}
 	for _, member := range at.Layout(later).Members() {
 		if got := plan.Servers(state, state.Groups[at.Group], member.Node); len(got) != 1 || got[0].Cluster.ID != member.ID {
@@ -189,7 +189,7 @@ func TestMergeRemovedGroup(t *testing.T) {
 			state := at.Healthy(fleet.Sentinel, 3)
 			offers := lose(state, func(_ string, i *fleet.InstanceGoal) { i.GroupID = "second" })
 			offers["n1"].Secrets[0].GroupID = "second"
-			state.Requests["old"] = fleet.Operation{ID: "old", Kind: fleet.OperationRemove, Groups: []string{at.Group}, Phase: phase}
+			state.Operations["old"] = fleet.Operation{ID: "old", Kind: fleet.OperationRemove, Groups: []string{at.Group}, Phase: phase}
 			merge(t, &state, offers)
 			if i := serverOn(state, "n1"); state.Groups[at.Group].ID != "second" || i.GroupID != "second" || i.Assigned != fleet.Running {
 				t.Errorf("groups %v, n1 is to run %+v", state.Groups, i)
@@ -212,8 +212,8 @@ func TestMergeRemovedGroup(t *testing.T) {
 				i.Assigned, i.Removed = fleet.Held, true
 			}
 		}))
-		if state.Requests["new"].Paused == "" || serverOn(state, "n1").Assigned != fleet.Running {
-			t.Errorf("operations %v, goals %v", state.Requests, state.Goals)
+		if state.Operations["new"].Paused == "" || serverOn(state, "n1").Assigned != fleet.Running {
+			t.Errorf("operations %v, goals %v", state.Operations, state.Goals)
 		}
 	})
 	t.Run("unfinished", func(t *testing.T) {
@@ -227,8 +227,8 @@ func TestMergeRemovedGroup(t *testing.T) {
 			t.Errorf("recover reports %v", p.Unfinished)
 		}
 		merge(t, &state, offers)
-		if state.Requests["new"].Paused == "" || serverOn(state, "n1").Assigned != fleet.Running || !serverOn(state, "n2").Removed {
-			t.Errorf("operations %v, goals %v", state.Requests, state.Goals)
+		if state.Operations["new"].Paused == "" || serverOn(state, "n1").Assigned != fleet.Running || !serverOn(state, "n2").Removed {
+			t.Errorf("operations %v, goals %v", state.Operations, state.Goals)
 		}
 	})
 }

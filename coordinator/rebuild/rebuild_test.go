@@ -165,7 +165,7 @@ func TestMake(t *testing.T) {
 			},
 			func(t *testing.T, p Plan) {
 				g := p.Groups[0]
-				if g.Phase != fleet.PhaseStarting || g.WriteProved || g.Probe != "p" || !g.Fresh || !g.Written || g.Members != nil || g.Looking != "look again" || g.Decision.Node != "n2" {
+				if g.Phase != fleet.PhaseStarting || g.WriteProved || g.Probe != "p" || !g.Fresh || !g.Written || g.Members != nil || g.WhyWaiting != "look again" || g.Decision.Node != "n2" {
 					t.Errorf("%+v", g)
 				}
 			},

@@ -19,8 +19,8 @@ func TestQueuedRemovalsArePaused(t *testing.T) {
 		"rollout":        {fleet.Operation{Kind: fleet.OperationRollout, Phase: fleet.OperationPending}, false},
 	} {
 		c.request.ID = "b"
-		s := PauseRemovals(fleet.State{Requests: map[string]fleet.Operation{"a": {ID: "a", Kind: fleet.OperationSettings}, "b": c.request}})
-		if len(s.Requests) == 1 != c.paused || len(s.Events) != len(s.Requests) || c.paused && (s.Requests[0].Paused == "" || s.Requests[0].ID != "b") {
+		s := PauseRemovals(fleet.State{Operations: map[string]fleet.Operation{"a": {ID: "a", Kind: fleet.OperationSettings}, "b": c.request}})
+		if len(s.Operations) == 1 != c.paused || len(s.Events) != len(s.Operations) || c.paused && (s.Operations[0].Paused == "" || s.Operations[0].ID != "b") {
 			t.Errorf("%s: %+v", name, s)
 		}
 	}
@@ -51,10 +51,10 @@ func TestReversedDrainIsNotRepeated(t *testing.T) {
 		if state.Goals["n2"], offers["n2"] = stored, offer; c.noOffer {
 			delete(offers, "n2")
 		}
-		state.Requests = map[string]fleet.Operation{"a": {ID: "a"}, "b": {ID: "b", Kind: c.kind, Node: "n2", Phase: fleet.OperationRunning}}
+		state.Operations = map[string]fleet.Operation{"a": {ID: "a"}, "b": {ID: "b", Kind: c.kind, Node: "n2", Phase: fleet.OperationRunning}}
 		merge(t, &state, offers)
-		if ended := state.Requests["b"].Refused; ended != c.ends || ended && state.Drained("n2") != c.offered {
-			t.Errorf("%s: drained is %v: %+v", name, state.Drained("n2"), state.Requests["b"])
+		if ended := state.Operations["b"].Refused; ended != c.ends || ended && state.Drained("n2") != c.offered {
+			t.Errorf("%s: drained is %v: %+v", name, state.Drained("n2"), state.Operations["b"])
 		}
 	}
 }

@@ -78,7 +78,7 @@ func PauseRemovals(state fleet.State) (s Step) {
 			continue
 		}
 		op.Paused = restoredBy
-		s.Requests = append(s.Requests, op)
+		s.Operations = append(s.Operations, op)
 		s.Events = append(s.Events, operation.Event(state, strings.Join(op.Groups, ","), op, "operation "+op.ID+" ("+string(op.Kind)+") is paused",
 			"Consul was restored from an older snapshot, and it may have been aborted since; run redfleet operations resume or abort"))
 	}
@@ -96,7 +96,7 @@ func (m merger) endReversedDrains() (s Step) {
 		}
 		if m.state.Drained(op.Node) == drains && (offer.Goal.Drained != nil) != drains {
 			ended, _ := operation.Finish(m.state, op, true, why)
-			s.Requests = append(s.Requests, ended.Requests...)
+			s.Operations = append(s.Operations, ended.Operations...)
 			s.Events = append(s.Events, operation.Event(m.state, "", op, "operation "+op.ID+" ended for node "+op.Node, why))
 		}
 	}

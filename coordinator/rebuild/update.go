@@ -77,7 +77,7 @@ func (u *update) takeShape(offered fleet.Group, spec fleet.GroupSpec, goals []fl
 		u.rec.Phase = fleet.PhaseServing
 		u.rec.Since = offered.Since
 		u.rec.WriteProved = true
-		u.rec.Looking = ""
+		u.rec.WhyWaiting = ""
 		u.rec.Probe = ""
 		u.notePart("its completed bootstrap")
 	}
@@ -159,7 +159,7 @@ func (u *update) takeSecurity(offered fleet.Group, spec fleet.GroupSpec, secrets
 	}
 	u.secrets, u.rec.CredentialsVersion = secrets, secrets[0].Version
 	u.rec.TwoPasswords = offered.TwoPasswords
-	u.rec.Machines = offered.Machines
+	u.rec.KeyNodes = offered.KeyNodes
 	u.rec.UserList = offered.UserList
 	u.spec = u.spec.WithUsersOf(spec)
 	if secrets[0].TLS != nil {
@@ -204,7 +204,7 @@ func (u *update) takeSettings(servers []fleet.InstanceGoal) {
 		u.rec = u.rec.WithNodeTimeout(u.spec)
 	}
 	if next.Upgrade > 0 {
-		u.rec.Settings.Upgrade = &fleet.Upgrade{Engine: next.EngineSpec(), Told: true}
+		u.rec.Settings.Upgrade = &fleet.Upgrade{Engine: next.EngineSpec(), Announced: true}
 		u.spec = u.spec.WithEngine(next.EngineSpec())
 	}
 	u.notePart("settings and engine", fleet.OperationSettings, fleet.OperationRollout)

@@ -15,7 +15,7 @@ func TestAMadeUpSecretIsRefused(t *testing.T) {
 	offer := func(i, version int, signed bool, machines ...string) {
 		o := offers[node(i)]
 		s := &o.Secrets[0]
-		if s.Version, s.Machines, s.Signature = version, machines, ""; signed {
+		if s.Version, s.KeyNodes, s.Signature = version, machines, ""; signed {
 			s.Signature = l.o.Key.Sign(fleet.SignedSecret, s.Content())
 		}
 		l.put(l.keys.Recovery(node(i)), o)

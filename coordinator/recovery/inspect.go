@@ -134,14 +134,14 @@ func (f *Finding) unverifiedNodes(key secret.Key, s fleet.Secret) (nodes []strin
 	for node, offer := range f.Offers {
 		for _, kept := range offer.Secrets {
 			if kept.Group == s.Group {
-				keyed = append(keyed, kept.Machines...)
+				keyed = append(keyed, kept.KeyNodes...)
 			}
 			if reflect.DeepEqual(kept, s) {
 				nodes = append(nodes, node)
 			}
 		}
 	}
-	if len(s.Machines) == 0 && slices.ContainsFunc(nodes, func(node string) bool { return !f.Reports[node].Report.OwnKey && !slices.Contains(keyed, node) }) {
+	if len(s.KeyNodes) == 0 && slices.ContainsFunc(nodes, func(node string) bool { return !f.Reports[node].Report.OwnKey && !slices.Contains(keyed, node) }) {
 		return nil
 	}
 	slices.Sort(nodes)

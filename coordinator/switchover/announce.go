@@ -17,13 +17,13 @@ func (r *run) announce(ctx context.Context, f switchover.Facts) bool {
 	defer cancel()
 	asked := switchover.Asked{Old: r.o.Master.Addr, Of: r.o.Ask}
 	a := r.group.Decide(ctx, asked, f.Servers, f.Sentinels)
-	label, due := map[switchover.Action]effect.Label{switchover.Follow: LabelFollow, switchover.Announce: LabelTell}[a.Do]
+	label, due := map[switchover.Action]effect.Label{switchover.Follow: LabelFollow, switchover.Announce: LabelAnnounce}[a.Do]
 	if !due {
 		return false
 	}
 	err := r.o.Effects.Do(ctx, label, func(ctx context.Context) error { return r.group.Announce(ctx, asked, a) })
 	if err != nil {
-		r.o.Tell("%v", err) // the next poll retries, and the sentinels converge anyway
+		r.o.Progress("%v", err) // the next poll retries, and the sentinels converge anyway
 	}
 	return err == nil
 }
@@ -40,7 +40,7 @@ func (r *run) announceToLeader(ctx context.Context, master fleet.Addr, f switcho
 	defer cancel()
 	asked.Of = from
 	// On failure, the sentinel still detects the promotion.
-	_ = r.o.Effects.Do(ctx, LabelTell, func(ctx context.Context) error { return r.group.Announce(ctx, asked, a) })
+	_ = r.o.Effects.Do(ctx, LabelAnnounce, func(ctx context.Context) error { return r.group.Announce(ctx, asked, a) })
 }
 
 // announceToLeaderTimeout limits how long greet prolongs the pause.

@@ -24,7 +24,7 @@ import (
 // Finding is the result of Runner.Check.
 type Finding struct {
 	Target switchover.Target
-	switchover.Judgement
+	switchover.Decision
 	password secret.Password
 	via      redis.Network
 	// slow is set if the master is slow to answer.
@@ -80,7 +80,7 @@ func (r Runner) Check(ctx context.Context, op fleet.Operation) (Finding, error) 
 		force = slices.Concat(force, assess.ChecksOfSlowServer())
 	}
 	judgement := switchover.Check(t, facts, force)
-	return Finding{Target: t, Judgement: judgement, password: password, via: via, slow: slow}, nil
+	return Finding{Target: t, Decision: judgement, password: password, via: via, slow: slow}, nil
 }
 
 // readiness returns the group's health, and the operations that are in the way.
@@ -105,7 +105,7 @@ func Tolerated(state fleet.State, group string, forced []string) []string {
 func (f Finding) Refused() error {
 	var lines []string
 	advice := "fix these problems, or override each with --force NAME"
-	for _, r := range f.Judgement.Refused() {
+	for _, r := range f.Decision.Refused() {
 		lines = append(lines, r.Name+": "+r.Why)
 		if !switchover.Forceable(r.Name) {
 			advice = "--force cannot override " + r.Name + "; see: redfleet status " + f.Target.Group

@@ -25,7 +25,7 @@ func TestRunnerDiesLong(t *testing.T) {
 				g.record(2, time.Millisecond)
 				began := g.rec.Now()
 				from, _ := g.observe()
-				if label == LabelFollow || label == LabelTell {
+				if label == LabelFollow || label == LabelAnnounce {
 					g.renameInfo("PING") // or the sentinels could see the promotion first and do this step themselves
 				}
 				if !dies(g.options(func(_ context.Context, l effect.Label, p effect.Point) error {

@@ -253,7 +253,7 @@ func (g *group) password() secret.Password {
 // options returns the options to switch over from the current master through its local sentinel.
 func (g *group) options(hook effect.Hook) Options {
 	master, _ := g.observe()
-	o := Options{Target: g.target, Password: g.password(), Master: master, Effects: effect.New(hook), Tell: g.t.Logf}
+	o := Options{Target: g.target, Password: g.password(), Master: master, Effects: effect.New(hook), Progress: g.t.Logf}
 	for _, m := range g.target.Sentinels {
 		if m.Node == master.Node {
 			o.Ask = m

@@ -49,8 +49,8 @@ type Options struct {
 	// Via connects to the instances. The zero value uses the host's network.
 	Via     redis.Network
 	Effects effect.Runner
-	// Tell reports progress to the user.
-	Tell func(format string, args ...any)
+	// Progress reports progress to the user.
+	Progress func(format string, args ...any)
 	// record, if set, receives the outcome as soon as it is known.
 	record func(Outcome, error)
 }
@@ -192,7 +192,7 @@ func (r *run) awaitReady(ctx context.Context) (why string) {
 			return why
 		}
 		if why != last {
-			r.o.Tell("not ready yet: %s", why)
+			r.o.Progress("not ready yet: %s", why)
 		}
 		if wakeup.Received(r.stop) {
 			return "the switchover was cancelled; " + why
@@ -206,7 +206,7 @@ func (r *run) renewAndAnnounce(ctx context.Context, step switchover.Step, f swit
 	f.Left = r.pauseRemaining()
 	if switchover.ShouldRenewPause(r.params, f) {
 		if err := r.renewPause(ctx); err != nil {
-			r.o.Tell("extending the write pause: %v", err)
+			r.o.Progress("extending the write pause: %v", err)
 		}
 	}
 	return step.Do == switchover.Wait && f.Promoted && r.announce(ctx, f)
@@ -260,7 +260,7 @@ func (r *run) executeStep(ctx context.Context, step switchover.Step) (end bool, 
 		return false, nil
 	case switchover.Demote:
 		if err := r.demote(ctx, step.Master.Addr); err != nil {
-			r.o.Tell("%v", err)
+			r.o.Progress("%v", err)
 		}
 		return false, nil
 	case switchover.Wait:
@@ -298,7 +298,7 @@ func (r *run) executeLastStep(ctx context.Context, step switchover.Step) error {
 // master may have crashed and been replaced, and the sentinel would then fail over a master that is
 // not paused.
 func (r *run) requestFailover(ctx context.Context) {
-	r.o.Tell("all replicas have caught up with %s; requesting a failover from the sentinel on %s", r.o.Master.Node, r.o.Ask.Node)
+	r.o.Progress("all replicas have caught up with %s; requesting a failover from the sentinel on %s", r.o.Master.Node, r.o.Ask.Node)
 	held := time.Now()
 	if err := r.pause(ctx); err != nil || r.seen.Lapsed {
 		return
@@ -321,6 +321,6 @@ func (r *run) requestFailover(ctx context.Context) {
 	case redis.Refused(err):
 		r.refused = err.Error()
 	case err != nil: // the failover may still happen
-		r.o.Tell("%v; not trying another sentinel", err)
+		r.o.Progress("%v; not trying another sentinel", err)
 	}
 }

@@ -44,7 +44,7 @@ func (r *run) holdProxies(ctx context.Context) (release func()) {
 		}
 	}
 	if writing > 0 {
-		r.o.Tell("%d of %d proxies did not stop sending to the master within %s; continuing anyway", writing, all, proxyTimeout)
+		r.o.Progress("%d of %d proxies did not stop sending to the master within %s; continuing anyway", writing, all, proxyTimeout)
 	}
 	return func() {
 		ctx, cancel := context.WithTimeout(ctx, proxyTimeout)

@@ -35,7 +35,7 @@ func TestProxiesAreNotifiedFirst(t *testing.T) {
 		}
 		return errors.New("cut")
 	})
-	o.Tell = func(format string, args ...any) { messages = append(messages, fmt.Sprintf(format, args...)) }
+	o.Progress = func(format string, args ...any) { messages = append(messages, fmt.Sprintf(format, args...)) }
 	attend := func() *redis.Presence {
 		p, err := redis.Network{}.Attend(t.Context(), o.Master.Addr, o.Password.Reveal())
 		errtest.Must(t, err)

@@ -66,11 +66,11 @@ func TestUnchanged(t *testing.T) {
 		{"a short delay", func(o *Options, _ func()) { o.Effects = delay(requestDeadline + 50*time.Millisecond) }, true, "stalled just before requesting"},
 		{"a delay beyond the pause", func(o *Options, _ func()) { o.Effects = delay(switchover.Pause(downAfter) + 100*time.Millisecond) }, true, ""},
 		{"blocked output", func(o *Options, _ func()) {
-			o.Tell = func(string, ...any) { time.Sleep(switchover.Pause(downAfter)) }
+			o.Progress = func(string, ...any) { time.Sleep(switchover.Pause(downAfter)) }
 		}, true, ""},
 		{"canceled while waiting for a replica", func(o *Options, cancel func()) {
 			g.signal("n2", syscall.SIGSTOP)
-			o.Tell = func(string, ...any) { cancel() }
+			o.Progress = func(string, ...any) { cancel() }
 		}, false, "was cancelled; the replica on n2 is not responding"},
 	} {
 		g.ready()

@@ -80,7 +80,7 @@ func (r Runner) Run(ctx context.Context, op fleet.Operation) (result switchover.
 		observer, began = &Observer{r, op, f}, time.Now()
 		var failed error
 		outcome, failed = moveMaster(ctx, Options{Via: f.via, Target: f.Target, Password: f.password,
-			Master: f.Master, Ask: f.Ask, To: op.To, Effects: r.Effects, Tell: r.Progress,
+			Master: f.Master, Ask: f.Ask, To: op.To, Effects: r.Effects, Progress: r.Progress,
 			record: func(out Outcome, err error) { r.recordOutcome(ctx, request, out, err) }})
 		result = switchover.Result{Move: f.Change(began), HeldMS: outcome.Held.Milliseconds(),
 			Warnings: append([]string{}, outcome.Warnings...)}

@@ -27,7 +27,7 @@ func (r Runner) checkShard(ctx context.Context, op fleet.Operation, state fleet.
 		return Finding{}, err
 	}
 	judgement := switchover.CheckShard(t, readiness(state, t), queryCluster(ctx, via, t, password), op.Force)
-	return Finding{Target: t, Judgement: judgement, password: password, via: via}, nil
+	return Finding{Target: t, Decision: judgement, password: password, via: via}, nil
 }
 
 // queryCluster queries all cluster instances concurrently and returns the responses.

@@ -99,7 +99,7 @@ func TestHeldOnFirst(t *testing.T) {
 	held := false
 	r := newRun(Options{
 		Target: switchover.Target{Group: "main", MasterName: "main", DownAfter: switchover.ShortestDownAfter, Servers: []fleet.Member{at}, Sentinels: []fleet.Member{at}},
-		Master: at, Ask: at, Tell: t.Logf,
+		Master: at, Ask: at, Progress: t.Logf,
 		Effects: effect.New(func(_ context.Context, l effect.Label, _ effect.Point) error {
 			held = l == LabelPause && !asked.Load()
 			return errors.New("the master is not asked")

@@ -43,15 +43,15 @@ var (
 
 // The effects of a switchover, in order.
 const (
-	LabelProxies effect.Label = "switchover: tell the proxies"
-	LabelPause   effect.Label = "switchover: hold the master's writes"
-	LabelAsk     effect.Label = "switchover: ask one sentinel for a failover"
-	LabelFollow  effect.Label = "switchover: have the other replicas follow the new master"
-	LabelTell    effect.Label = "switchover: tell the other sentinels of the new master"
-	LabelDemote  effect.Label = "switchover: make the old master a replica of the new one"
-	LabelKeep    effect.Label = "switchover: have an adopted master write its role down"
-	LabelUnpause effect.Label = "switchover: let the writes go on"
-	LabelClients effect.Label = "switchover: end the connections to the old master"
+	LabelProxies  effect.Label = "switchover: tell the proxies"
+	LabelPause    effect.Label = "switchover: hold the master's writes"
+	LabelAsk      effect.Label = "switchover: ask one sentinel for a failover"
+	LabelFollow   effect.Label = "switchover: have the other replicas follow the new master"
+	LabelAnnounce effect.Label = "switchover: tell the other sentinels of the new master"
+	LabelDemote   effect.Label = "switchover: make the old master a replica of the new one"
+	LabelKeep     effect.Label = "switchover: have an adopted master write its role down"
+	LabelUnpause  effect.Label = "switchover: let the writes go on"
+	LabelClients  effect.Label = "switchover: end the connections to the old master"
 )
 
 // The effects around a switchover, which drills share.
@@ -63,7 +63,7 @@ const (
 
 // Labels returns the effects common to all switchovers.
 func Labels() []effect.Label {
-	return []effect.Label{LabelPause, LabelAsk, LabelFollow, LabelTell, LabelDemote, LabelUnpause, LabelClients}
+	return []effect.Label{LabelPause, LabelAsk, LabelFollow, LabelAnnounce, LabelDemote, LabelUnpause, LabelClients}
 }
 
 // DialSentinel returns a client for one of the group's sentinels.

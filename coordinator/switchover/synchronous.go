@@ -28,7 +28,7 @@ func (r *run) stepDown(ctx context.Context) error {
 	if err := r.catchUp(ctx, replicas); err != nil {
 		return r.abort(ctx, err)
 	}
-	r.o.Tell("all replicas have caught up with %s; detaching it, so that the agents promote one of them", r.o.Master.Node)
+	r.o.Progress("all replicas have caught up with %s; detaching it, so that the agents promote one of them", r.o.Master.Node)
 	if err = r.demote(ctx, site.Nowhere()); redis.Refused(err) { // after a timeout, it can still take effect
 		return r.abort(ctx, err)
 	}

@@ -69,8 +69,8 @@ func Find(state fleet.State, groups []fleet.Assessment) (out []Trouble) {
 		return out
 	}
 	var open []fleet.Operation
-	for _, id := range slices.Sorted(maps.Keys(state.Requests)) {
-		if op := state.Requests[id]; op.Phase != fleet.OperationDone {
+	for _, id := range slices.Sorted(maps.Keys(state.Operations)) {
+		if op := state.Operations[id]; op.Phase != fleet.OperationDone {
 			open = append(open, op)
 		}
 	}

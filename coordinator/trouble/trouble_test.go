@@ -52,7 +52,7 @@ func drained(node string) edit {
 func asked(op fleet.Operation) edit {
 	return func(state fleet.State) {
 		op.ID, op.Groups, op.At = "op", []string{at.Group}, state.Now
-		state.Requests[op.ID] = op
+		state.Operations[op.ID] = op
 	}
 }
 
@@ -85,7 +85,7 @@ func play(t *testing.T, start func() fleet.State, scenes []fixture) {
 		t.Run(fx.name, func(t *testing.T) {
 			state := start()
 			state.Services, state.Leader, state.Silent, state.Problems = nil, new("c1"), map[string]fleet.MissedCheck{}, map[string]string{}
-			state.Requests, state.Proxies = map[string]fleet.Operation{}, map[string]fleet.ProxyRecord{}
+			state.Operations, state.Proxies = map[string]fleet.Operation{}, map[string]fleet.ProxyRecord{}
 			for _, edit := range fx.edits {
 				edit(state)
 			}

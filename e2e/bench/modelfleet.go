@@ -233,7 +233,7 @@ func (f *modelFleet) changed(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	for _, op := range state.Requests {
+	for _, op := range state.Operations {
 		if op.Phase != fleet.OperationDone {
 			return 0, fmt.Errorf("the operation is %s: %s", op.Phase, op.Waits)
 		}

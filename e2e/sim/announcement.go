@@ -26,7 +26,7 @@ func (s *Schedule) addAnnouncementFaults() {
 	kinds := []Kind{KillSelf, FreezeSelf, KillSentinel, KillRedis, PowerOff}
 	e := Event{Label: agent.LabelFollow, Point: effect.Before, Nth: 1 + r.IntN(2), Kind: kinds[r.IntN(len(kinds))], Target: "self"}
 	if r.IntN(2) == 0 {
-		e.Label = agent.LabelTell
+		e.Label = agent.LabelAnnounce
 	}
 	if r.IntN(2) == 0 {
 		e.Point = effect.After

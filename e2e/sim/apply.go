@@ -49,7 +49,7 @@ func (w *World) applySpec(now fleet.State, next fleet.Spec, create admin.NewRequ
 		return nil, nil, errors.New(wrong)
 	}
 	asked := specdiff.Asked{Rollout: rolloutFlags()}
-	planner := admin.Planner{Judge: validateDirectives, Key: func() (secret.Key, error) { return w.key, nil },
+	planner := admin.Planner{Validator: validateDirectives, Key: func() (secret.Key, error) { return w.key, nil },
 		Files: func(string) ([]byte, error) { return []byte(manualPassword), nil }, // only an adopted group has a password file
 		Usual: func(context.Context, string) (map[string]string, error) { return map[string]string{}, nil }}
 	p, err := planner.Plan(w.checker.ctx, next, now, asked)
@@ -60,7 +60,7 @@ func (w *World) applySpec(now fleet.State, next fleet.Spec, create admin.NewRequ
 	if err == nil && !changed {
 		err = errUnchanged
 	}
-	return withPreviousSpec(now, rec, admin.Requests(p, asked, create)...), &rec, err
+	return withPreviousSpec(now, rec, admin.Operations(p, asked, create)...), &rec, err
 }
 
 // withPreviousSpec records the previous spec in each operation, for use by an abort.

@@ -112,7 +112,7 @@ func (w *World) finishMaintenance(ctx context.Context) string {
 // resume is `redfleet operations resume`.
 func resume(id string) requestFunc {
 	return func(now fleet.State, _ string) (fleet.Operation, *fleet.SpecRecord, error) {
-		op, err := operation.Resume(now.Requests[id])
+		op, err := operation.Resume(now.Operations[id])
 		return op, nil, err
 	}
 }

@@ -169,7 +169,7 @@ func (o *overlap) hold(ctx context.Context, a action, op fleet.Operation) {
 		var err error
 		for range 5 { // the coordinator writes the same record
 			if err = o.runRequest(func(now fleet.State, _ string) (fleet.Operation, *fleet.SpecRecord, error) {
-				op, err := kinds.All().Pause(now.Requests[op.ID], operatorName)
+				op, err := kinds.All().Pause(now.Operations[op.ID], operatorName)
 				return op, nil, err
 			}); err == nil {
 				return

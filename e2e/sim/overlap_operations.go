@@ -320,7 +320,7 @@ func killCanary(w *World, op fleet.Operation) {
 // oversized key.
 func haltRecord(w *World, op fleet.Operation) {
 	w.retryCommand(Event{Kind: PauseOperation, For: 5 * time.Second}, func(now fleet.State, _ string) (fleet.Operation, *fleet.SpecRecord, error) {
-		s, _ := operation.Halt(now.Requests[op.ID], "a simulated failure")
-		return s.Requests[0], nil, nil
+		s, _ := operation.Halt(now.Operations[op.ID], "a simulated failure")
+		return s.Operations[0], nil, nil
 	})
 }

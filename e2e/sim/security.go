@@ -59,8 +59,8 @@ func (w *World) pendingSecurityChange() string {
 		return ""
 	}
 	now, _ := w.records()
-	for _, id := range slices.Sorted(maps.Keys(now.Requests)) {
-		if op := now.Requests[id]; op.Phase != fleet.OperationDone && (op.Rotates() || op.Kind == fleet.OperationTLS) {
+	for _, id := range slices.Sorted(maps.Keys(now.Operations)) {
+		if op := now.Operations[id]; op.Phase != fleet.OperationDone && (op.Rotates() || op.Kind == fleet.OperationTLS) {
 			return kinds.All().DescribeProgress(op)
 		}
 	}

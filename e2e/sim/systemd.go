@@ -137,7 +137,7 @@ func (s *systemd) fence(u *unit, id fleet.InstanceID) error {
 	start, err := boot.Fence(p.ctx, boot.Options{
 		Config: s.w.agentConfig(s.node), Instance: id, Wait: fenceWait, Hook: p.hook, Network: hookNetwork{p},
 		FindEngine: redismodel.FindEngine, Clock: s.w.clockOf(s.node.host),
-		Tell: func(h boot.Held) { s.w.cover.rule("held: " + h.Rule); s.w.trace(p.name, "%s", h.Error()) },
+		OnHeld: func(h boot.Held) { s.w.cover.rule("held: " + h.Rule); s.w.trace(p.name, "%s", h.Error()) },
 	})
 	if err != nil {
 		return err

@@ -161,8 +161,8 @@ type State struct {
 	// Proxies holds the proxy reports by name; nil if there are none or access is denied. The
 	// coordinator neither keeps them current nor uses them for decisions.
 	Proxies map[string]ProxyRecord
-	// Requests holds the operations by ID.
-	Requests map[string]Operation
+	// Operations holds the operations by ID.
+	Operations map[string]Operation
 	// Services are the fleet's entries in Consul's catalog; nil when not read.
 	Services []ServiceEntry
 	// Silent holds the instances whose Consul checks get no response, keyed by Placed; nil when not

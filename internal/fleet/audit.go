@@ -20,9 +20,9 @@ type Audit struct {
 	Via  string `json:"via"`
 	// Witness is the coordinator that served the call. If it is empty, the entry is self-reported.
 	Witness string `json:"witness"`
-	// Verb is the command. Args omits flags for local files, Consul and the output format. Groups lists up to 40
+	// Name is the command. Args omits flags for local files, Consul and the output format. Groups lists up to 40
 	// affected groups.
-	Verb   string   `json:"verb"`
+	Name   string   `json:"verb"`
 	Args   []string `json:"args"`
 	Groups []string `json:"groups"`
 	// Operations lists the IDs of the operations created or changed.
@@ -38,7 +38,7 @@ type Audit struct {
 func (e Event) IsAuditedRead() bool { return e.Audit != nil && e.Audit.Read }
 
 // Command returns the command with its arguments.
-func (a Audit) Command() string { return strings.Join(append([]string{a.Verb}, a.Args...), " ") }
+func (a Audit) Command() string { return strings.Join(append([]string{a.Name}, a.Args...), " ") }
 
 // Event returns the event that delivers a to coordinators and notification receivers.
 func (a Audit) Event() Event {

@@ -91,7 +91,7 @@ type RepairChoice struct {
 // MovesSlots reports whether an operation is migrating the group's slots. Open slots and
 // inconsistent reports are then expected.
 func (st State) MovesSlots(group string) bool {
-	for _, op := range st.Requests {
+	for _, op := range st.Operations {
 		if op.Phase == OperationMoving && op.Paused == "" && !op.Halted && len(op.Groups) == 1 && op.Groups[0] == group {
 			return true
 		}

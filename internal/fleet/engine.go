@@ -56,8 +56,8 @@ type Upgrade struct {
 	Engine EngineSpec `json:"engine"`
 	// Sentinels lists the nodes whose sentinel is upgraded or being upgraded.
 	Sentinels []string `json:"sentinels,omitempty"`
-	// Told is set once the point of no return was announced.
-	Told bool `json:"told,omitempty"`
+	// Announced is set once the point of no return was announced.
+	Announced bool `json:"told,omitempty"`
 }
 
 // Engine returns the version that the node would start for e, or why it has none. The engines

@@ -31,17 +31,17 @@ type Group struct {
 	CredentialsVersion int `json:"credentials_version"`
 	// TwoPasswords is set while the secret has a second password for a rotation to remove.
 	TwoPasswords bool `json:"two_passwords,omitempty"`
-	// Machines is a copy of Secret.Machines.
-	Machines []string `json:"machines,omitempty"`
+	// KeyNodes is a copy of Secret.KeyNodes.
+	KeyNodes []string `json:"machines,omitempty"`
 	// Certified is set once the secret has an issuer.
 	Certified *Certified `json:"certified,omitempty"`
 	// UserList lists the users in the secret.
 	UserList UserList `json:"roster,omitzero"`
 	// Fresh is set if no node had data at the election.
 	Fresh bool `json:"fresh,omitempty"`
-	// Looking is the reason why no instance may start yet. While it is set, the nodes recheck their
+	// WhyWaiting is the reason why no instance may start yet. While it is set, the nodes recheck their
 	// disks and the election can be corrected.
-	Looking string `json:"looking,omitempty"`
+	WhyWaiting string `json:"looking,omitempty"`
 	// Written is set once a server of a fresh group has reported data.
 	Written bool `json:"written,omitempty"`
 	// EngineBugs names the known engine bugs whose commands a server has ever run, sorted.
@@ -113,8 +113,8 @@ type Secret struct {
 	Version int    `json:"version"`
 	// Recipient is the public fleet key used for encryption.
 	Recipient string `json:"recipient"`
-	// Machines lists the nodes whose own keys can also decrypt it, sorted.
-	Machines []string `json:"machines,omitempty"`
+	// KeyNodes lists the nodes whose own keys can also decrypt it, sorted.
+	KeyNodes []string `json:"machines,omitempty"`
 	// Sealed is an age file in base64.
 	Sealed string `json:"sealed"`
 	// During a rotation a second encrypted password is valid: Next before the switch, Former after

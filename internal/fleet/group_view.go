@@ -21,9 +21,9 @@ type GroupView struct {
 	Control *Control    `json:"control,omitempty"`
 	Group   *Group      `json:"group,omitempty"`
 	// Nodes holds the nodes associated with the group, by name.
-	Nodes    map[string]NodeView `json:"nodes,omitempty"`
-	Requests []Operation         `json:"requests,omitempty"`
-	Problems map[string]string   `json:"problems,omitempty"`
+	Nodes      map[string]NodeView `json:"nodes,omitempty"`
+	Operations []Operation         `json:"requests,omitempty"`
+	Problems   map[string]string   `json:"problems,omitempty"`
 	// Locations is nil except on Kubernetes.
 	Locations *Locations `json:"locations,omitempty"`
 }
@@ -83,7 +83,7 @@ func (p Parts) GroupView(keys Keys, group, by string) GroupView {
 	if state.Control != nil {
 		v.Control = new(state.Control.visibleUpTo(newest))
 	}
-	v.Requests = requestsOf(state, group)
+	v.Operations = requestsOf(state, group)
 	if state.Problems[keys.Spec()] != "" { // the reason can name another group's part
 		v.Problems = with(v.Problems, keys.Spec(), keys.Spec()+" cannot be read; run redfleet verify with a token for the whole fleet to see why")
 	}
@@ -152,9 +152,9 @@ func filter[T any](all []T, want func(*T) bool) (out []T) {
 // requestsOf returns the group's open and most recently completed operations, oldest first. It also keeps all
 // restores, imports and removals, which together show whether the group has partial data.
 func requestsOf(state State, group string) (out []Operation) {
-	for _, op := range state.Requests {
+	for _, op := range state.Operations {
 		if slices.Contains(op.Groups, group) || op.Into == group {
-			out = append(out, op.visibleTo(group, state.Requests))
+			out = append(out, op.visibleTo(group, state.Operations))
 		}
 	}
 	slices.SortFunc(out, func(a, b Operation) int { return strings.Compare(a.ID, b.ID) })
@@ -183,13 +183,13 @@ func (v GroupView) WithoutHeartbeat() GroupView {
 // State converts v to a State. It is valid while the coordinator that wrote v is the leader.
 func (v GroupView) State(now time.Time) State {
 	state := State{Now: now, Spec: v.Spec, Control: v.Control, Leader: &v.By, Groups: map[string]Group{}, Goals: map[string]Goal{},
-		Reports: map[string]ReportRecord{}, Requests: map[string]Operation{}, Silent: map[string]MissedCheck{}, Problems: v.Problems,
+		Reports: map[string]ReportRecord{}, Operations: map[string]Operation{}, Silent: map[string]MissedCheck{}, Problems: v.Problems,
 		Locations: v.Locations}
 	if v.Group != nil {
 		state.Groups[v.Name] = *v.Group
 	}
-	for _, op := range v.Requests {
-		state.Requests[op.ID] = op
+	for _, op := range v.Operations {
+		state.Operations[op.ID] = op
 	}
 	for node, n := range v.Nodes {
 		if n.Goal != nil {

@@ -271,13 +271,13 @@ func (op Operation) Window() (_ Window, found bool) {
 // Awaited reports whether op is a switchover in an unfinished window, whose rollout still needs its
 // result.
 func (st State) Awaited(op Operation) bool {
-	_, found := st.Requests[op.Part].Window()
+	_, found := st.Operations[op.Part].Window()
 	return found
 }
 
 // Missed reports whether op is a switchover that may not start because its window has closed.
 func (st State) Missed(op Operation) bool {
-	win, found := st.Requests[op.Part].Window()
+	win, found := st.Operations[op.Part].Window()
 	return op.Part != "" && (!found || !st.Now.Before(win.Closes))
 }
 
@@ -320,7 +320,7 @@ func (m Move) Event(group, why string) Event {
 
 // OpenOperations returns a group's unfinished operations, oldest first: all, or those of the given kinds.
 func OpenOperations(st State, group string, kinds ...OperationKind) (open []Operation) {
-	for _, op := range st.Requests {
+	for _, op := range st.Operations {
 		selected := len(kinds) == 0 || slices.Contains(kinds, op.Kind)
 		if selected && op.Phase != OperationDone && slices.Contains(op.Groups, group) {
 			open = append(open, op)

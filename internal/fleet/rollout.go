@@ -85,7 +85,7 @@ func (st State) NeedsMeasurements(rec Group) bool {
 	if s == nil || s.Rolling == nil || s.Rolling.Parked {
 		return false
 	}
-	op, known := st.Requests[s.Request]
+	op, known := st.Operations[s.Request]
 	return known && op.Phase != OperationDone && !op.Halted
 }
 

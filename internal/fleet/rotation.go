@@ -42,8 +42,8 @@ type Rotation struct {
 	Without []string `json:"without,omitempty"`
 	// Recipient is the public key that OperationRekey encrypts for.
 	Recipient string `json:"recipient,omitempty"`
-	// Machines are the nodes of OperationNodeKeys.
-	Machines []string `json:"machines,omitempty"`
+	// KeyNodes are the nodes of OperationNodeKeys.
+	KeyNodes []string `json:"machines,omitempty"`
 }
 
 // Rotates reports whether op changes only secrets, and so can run alongside other operations.

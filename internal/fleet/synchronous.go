@@ -79,7 +79,7 @@ const SlowDiskInterval = time.Hour
 
 // LastSlowDiskSwitchover returns the latest such operation of a group, or the zero value.
 func (st State) LastSlowDiskSwitchover(group string) (last Operation) {
-	for _, op := range st.Requests {
+	for _, op := range st.Operations {
 		if op.Code == CodeSlowDisk && slices.Contains(op.Groups, group) && op.ID > last.ID {
 			last = op
 		}

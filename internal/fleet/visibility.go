@@ -55,7 +55,7 @@ func (op Operation) visibleTo(group string, all map[string]Operation) Operation 
 		Agreed: op.Agreed, Force: op.Force, Within: op.Within, Ask: op.Ask, Rollout: op.Rollout, Windows: op.Windows, Part: op.Part,
 		Groups: []string{group}, Phase: op.Phase, Since: op.Since, Paused: op.Paused, Halted: op.Halted, Resumed: op.Resumed, Refused: op.Refused,
 		Aborted: op.Aborted, Extend: op.Extend, SkipGates: op.SkipGates, Gate: op.Gate,
-		Rotation: Rotation{Back: op.Rotation.Back, Grace: op.Rotation.Grace, Without: op.Rotation.Without, Recipient: op.Rotation.Recipient, Machines: op.Rotation.Machines}}
+		Rotation: Rotation{Back: op.Rotation.Back, Grace: op.Rotation.Grace, Without: op.Rotation.Without, Recipient: op.Rotation.Recipient, KeyNodes: op.Rotation.KeyNodes}}
 	if op.Into == group {
 		o.Into, o.Groups = group, nil
 	}
@@ -126,7 +126,7 @@ func actionOf(what string, hidden []string) string {
 
 // visibleTo returns who ran which command, and what it changed in the group. Arguments can name any group, so they are left out.
 func (a Audit) visibleTo(group string) Audit {
-	return Audit{ID: a.ID, At: a.At, Who: a.Who, From: a.From, Via: a.Via, Witness: a.Witness, Verb: a.Verb,
+	return Audit{ID: a.ID, At: a.At, Who: a.Who, From: a.From, Via: a.Via, Witness: a.Witness, Name: a.Name,
 		Args: []string{}, Groups: []string{group}, Operations: []string{},
 		Changes: filter(a.Changes, func(line *string) bool { return strings.HasPrefix(*line, group+": ") })}
 }

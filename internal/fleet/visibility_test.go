@@ -70,7 +70,7 @@ func TestGroupViewCopiesOnlyListedFields(t *testing.T) {
 	request.Groups = []string{"main", otherGroup}
 	spec := marked[SpecRecord]()
 	spec.Spec.Groups = append(spec.Spec.Groups, GroupSpec{Name: "main", Nodes: []string{"n1"}, Service: "main"})
-	state := State{Spec: &spec, Control: new(marked[Control]()), Groups: marked[map[string]Group](), Requests: map[string]Operation{"1": request},
+	state := State{Spec: &spec, Control: new(marked[Control]()), Groups: marked[map[string]Group](), Operations: map[string]Operation{"1": request},
 		Goals: map[string]Goal{"n1": marked[Goal]()}, Reports: map[string]ReportRecord{"n1": {Report: marked[Report]()}},
 		Problems: map[string]string{keys.Spec(): otherGroup, keys.Group(otherGroup): otherGroup}}
 	view := state.Parts().GroupView(keys, "main", "c1")
@@ -90,8 +90,8 @@ func TestGroupViewCopiesOnlyListedFields(t *testing.T) {
 		"control":                  {view.Control, "FleetID Recipient"},
 		"goal":                     {view.Nodes["n1"].Goal, "FleetID Node Drained"},
 		"report":                   {view.Nodes["n1"].Report, "Node Agent Boot MachineID Address Hostname HTTP FleetID Problem Code Zone HTTPSIssuer Modules Labels Engines OtherEngines Keys DeletedBinary Beside"},
-		"request":                  {view.Requests[0], "ID Kind By Code Parent Node With To Favored Agreed Force Ask Rotation Rollout Part Phase Paused"},
-		"rotation":                 {view.Requests[0].Rotation, "Without Recipient Machines"},
+		"request":                  {view.Operations[0], "ID Kind By Code Parent Node With To Favored Agreed Force Ask Rotation Rollout Part Phase Paused"},
+		"rotation":                 {view.Operations[0].Rotation, "Without Recipient Machines"},
 		"event of one group":       {visible("", "main", false), "Who Node What Why Code Outage Move Marks"},
 		"event of an operation":    {visible("", "main", true), "Who Node What Code Outage"},
 		"event of two groups":      {visible("", "main,"+otherGroup, false), "Who Node Outage"},
@@ -108,9 +108,9 @@ func TestGroupViewCopiesOnlyListedFields(t *testing.T) {
 func TestGroupSeesItsOwnLinesOfAnApply(t *testing.T) {
 	t.Parallel()
 	at := time.Unix(1, 0)
-	all := Audit{At: at, Who: "Ann", Verb: "apply", Args: []string{"--settings=main-b"}, Groups: []string{"main", "main-b"}, Plan: "1f",
+	all := Audit{At: at, Who: "Ann", Name: "apply", Args: []string{"--settings=main-b"}, Groups: []string{"main", "main-b"}, Plan: "1f",
 		Changes: []string{"main: config.timeout: 1 → 2", "main-b: user payroll is added", "(3 more)"}}
-	own := Audit{At: at, Who: "Ann", Verb: "apply", Args: []string{}, Groups: []string{"main"}, Operations: []string{}, Changes: all.Changes[:1]}
+	own := Audit{At: at, Who: "Ann", Name: "apply", Args: []string{}, Groups: []string{"main"}, Operations: []string{}, Changes: all.Changes[:1]}
 	got, _ := all.Event().VisibleTo("main")
 	if diff := cmp.Diff(own.Event(), got); diff != "" {
 		t.Error(diff)
@@ -120,8 +120,8 @@ func TestGroupSeesItsOwnLinesOfAnApply(t *testing.T) {
 func TestGroupSeesOnlyItsOwnRestore(t *testing.T) {
 	t.Parallel()
 	own := Operation{ID: "1", Kind: OperationRestore, Into: "main", Phase: OperationRunning}
-	state := State{Requests: map[string]Operation{"1": own, "2": {ID: "2", Kind: OperationImport, Into: otherGroup}}}
-	if diff := cmp.Diff([]Operation{own}, state.Parts().GroupView(KeysOf("shop"), "main", "c1").Requests); diff != "" {
+	state := State{Operations: map[string]Operation{"1": own, "2": {ID: "2", Kind: OperationImport, Into: otherGroup}}}
+	if diff := cmp.Diff([]Operation{own}, state.Parts().GroupView(KeysOf("shop"), "main", "c1").Operations); diff != "" {
 		t.Error(diff)
 	}
 }

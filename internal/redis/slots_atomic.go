@@ -7,19 +7,19 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// WholeSlots is an engine's method of atomic slot migration.
-type WholeSlots int
+// AtomicMigration is an engine's method of atomic slot migration.
+type AtomicMigration int
 
 // Valkey 9 starts a migration on the source, Redis 8.4 on the target.
 const (
-	NoWholeSlots WholeSlots = iota
+	NoAtomicMigration AtomicMigration = iota
 	BySource
 	ByTarget
 )
 
 // SlotTasks is a master's atomic migration status.
 type SlotTasks struct {
-	Way WholeSlots
+	Way AtomicMigration
 	// Busy means a migration is running. Finished ones do not prove slot ownership.
 	Busy bool
 }
@@ -32,13 +32,13 @@ func (m Mover) SlotTasks(ctx context.Context) (tasks SlotTasks, err error) {
 		if refused != nil {
 			continue
 		}
-		tasks.Way = []WholeSlots{BySource, ByTarget}[i]
+		tasks.Way = []AtomicMigration{BySource, ByTarget}[i]
 		tasks.Busy = tasks.Busy || anyTaskRunning(tasks.Way, list)
 	}
 	return tasks, err
 }
 
-func anyTaskRunning(method WholeSlots, tasks []any) bool {
+func anyTaskRunning(method AtomicMigration, tasks []any) bool {
 	for _, task := range tasks {
 		pairs, _ := task.([]any)
 		for pair := range slices.Chunk(pairs, 2) {
@@ -51,7 +51,7 @@ func anyTaskRunning(method WholeSlots, tasks []any) bool {
 }
 
 // isFinalState reports whether state is final. Redis retries a failed task until it is cancelled.
-func isFinalState(method WholeSlots, state string) bool {
+func isFinalState(method AtomicMigration, state string) bool {
 	if method == BySource {
 		return state == "success" || state == "failed" || state == "cancelled"
 	}
@@ -59,7 +59,7 @@ func isFinalState(method WholeSlots, state string) bool {
 }
 
 // BeginSlotTask starts an asynchronous migration. Call it on the master that way specifies.
-func (m Mover) BeginSlotTask(ctx context.Context, method WholeSlots, slots fleet.Slots, to string) error {
+func (m Mover) BeginSlotTask(ctx context.Context, method AtomicMigration, slots fleet.Slots, to string) error {
 	var ranges []any
 	for _, r := range slots {
 		ranges = append(ranges, r.First, r.Last)

@@ -41,7 +41,7 @@ func (p *pass) leaveCordonedNodes(ctx context.Context) error {
 	if from == "" {
 		return nil
 	}
-	for _, op := range p.state.Requests {
+	for _, op := range p.state.Operations {
 		if op.Gate == fleet.GateCopies && op.Node == from && time.Since(op.Since) < comparisonInterval {
 			p.waitFor("the master on " + from + " to leave its cordoned node; " + op.Outcome)
 			return nil

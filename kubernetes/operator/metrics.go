@@ -109,10 +109,10 @@ func (l *latestRecords) assess(name string, now time.Time) (*picture.Picture, er
 	if entries != l.assessedEntries || silent != l.assessedSilent || now.Sub(l.assessed.AsOf) >= assessmentLife {
 		state := l.decoded.StateOf(name, *entries, now)
 		state.Silent, state.Leader = *silent, cmp.Or(state.Leader, new(string))
-		l.assessed = picture.Picture{World: state, Groups: fleetstatus.WithProxies(state, assess.Fleet(state)), AsOf: now}
+		l.assessed = picture.Picture{State: state, Groups: fleetstatus.WithProxies(state, assess.Fleet(state)), AsOf: now}
 		l.assessedEntries, l.assessedSilent = entries, silent
 	}
 	p := l.assessed
-	p.World.Now, p.AsOf = now, now
+	p.State.Now, p.AsOf = now, now
 	return &p, nil
 }

@@ -56,10 +56,10 @@ func argoHealth(t *testing.T, object map[string]any) string {
 func TestWhatDeploymentToolsSee(t *testing.T) {
 	open := func(ops ...fleet.Operation) func(*pass) {
 		return func(p *pass) {
-			p.state.Requests = map[string]fleet.Operation{}
+			p.state.Operations = map[string]fleet.Operation{}
 			for i, op := range ops {
 				op.ID, op.Kind = fmt.Sprint(i), fleet.OperationRollout
-				p.state.Requests[op.ID] = op
+				p.state.Operations[op.ID] = op
 			}
 		}
 	}

@@ -42,7 +42,7 @@ func (e *engineCache) Seeds(ctx context.Context, name string) (map[string]string
 	for directive, value := range seeds {
 		config[directive] = []string{value}
 	}
-	v, err := e.Judge(ctx, name, config)
+	v, err := e.Validate(ctx, name, config)
 	out := map[string]string{}
 	for directive, value := range seeds {
 		if s, takes := v.Settings[directive]; takes {
@@ -53,8 +53,8 @@ func (e *engineCache) Seeds(ctx context.Context, name string) (map[string]string
 	return out, err
 }
 
-// Judge validates config with the named engine.
-func (e *engineCache) Judge(ctx context.Context, name string, config fleet.Directives) (engine.Verdict, error) {
+// Validate validates config with the named engine.
+func (e *engineCache) Validate(ctx context.Context, name string, config fleet.Directives) (engine.Verdict, error) {
 	key := name + fmt.Sprint(config) // fmt sorts map keys
 	if v, known := e.verdicts[key]; known {
 		return v, nil

@@ -90,7 +90,7 @@ func (s *Survey) Run(ctx context.Context) error {
 		Units: s.Units, Network: s.Network,
 		Host: s.Config.Address, Bind: s.Config.Bind, DataDir: s.Config.DataDir, Digest: s.Key.Digest, Shared: s.isShared,
 		Hostname: s.Config.AnnounceHostname, ModulesDir: s.Config.ModulesDir,
-		Defaults: engines.Defaults, Seeds: engines.Seeds, Judge: engines.Judge, Seal: stableSealer(s.Key),
+		Defaults: engines.Defaults, Seeds: engines.Seeds, Validate: engines.Validate, Seal: stableSealer(s.Key),
 	}
 	complained := ""
 	for {

@@ -20,13 +20,13 @@ func (b builder) world() fleet.State {
 		Groups: []fleet.GroupSpec{{Name: Group, Topology: b.topology, Nodes: b.nodes}},
 	}.WithDefaults()
 	state := fleet.State{
-		Now:      Now(),
-		Spec:     &fleet.SpecRecord{Format: fleet.Format, Spec: spec},
-		Control:  &fleet.Control{Format: fleet.Format, FleetID: FleetID, Committed: Epoch},
-		Groups:   map[string]fleet.Group{Group: b.group()},
-		Goals:    map[string]fleet.Goal{},
-		Requests: map[string]fleet.Operation{},
-		Reports:  map[string]fleet.ReportRecord{},
+		Now:        Now(),
+		Spec:       &fleet.SpecRecord{Format: fleet.Format, Spec: spec},
+		Control:    &fleet.Control{Format: fleet.Format, FleetID: FleetID, Committed: Epoch},
+		Groups:     map[string]fleet.Group{Group: b.group()},
+		Goals:      map[string]fleet.Goal{},
+		Operations: map[string]fleet.Operation{},
+		Reports:    map[string]fleet.ReportRecord{},
 
 		Problems: map[string]string{}, Silent: map[string]fleet.MissedCheck{},
 	}

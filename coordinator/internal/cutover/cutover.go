@@ -15,7 +15,7 @@ import (
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationCutover, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next,
-		Brief: true, KeepsSpec: true, Words: describe,
+		Brief: true, KeepsSpec: true, Describe: describe,
 	}
 }
 

@@ -18,7 +18,7 @@ type leader struct {
 
 func newLeader(t *testing.T) *leader {
 	l := &leader{t: t, state: fleet.State{Spec: &fleet.SpecRecord{}, Control: &fleet.Control{Committed: 1},
-		Groups: map[string]fleet.Group{}, Requests: map[string]fleet.Operation{}}}
+		Groups: map[string]fleet.Group{}, Operations: map[string]fleet.Operation{}}}
 	goal := fleet.Goal{Node: "n1", Epoch: 1}
 	for i, name := range []string{"a", "b", "c"} {
 		l.state.Groups[name] = fleet.Group{Name: name, ID: "id-" + name, Phase: fleet.PhaseServing}
@@ -31,10 +31,10 @@ func newLeader(t *testing.T) *leader {
 
 // submit adds an operation for the cutover with this ID, and returns the operation's ID.
 func (l *leader) submit(id, from, to string, phase fleet.CutoverPhase) string {
-	op := operation.New(string(rune('A'+len(l.state.Requests))), "test", time.Time{}, fleet.OperationCutover, nil)
+	op := operation.New(string(rune('A'+len(l.state.Operations))), "test", time.Time{}, fleet.OperationCutover, nil)
 	op.Within = fleet.Duration(time.Minute)
 	op.Cutover = fleet.Cutover{ID: id, Phase: phase, From: from, FromID: "id-" + from, To: to, ToID: "id-" + to, MoveProxies: true}
-	l.state.Requests[op.ID] = op
+	l.state.Operations[op.ID] = op
 	return op.ID
 }
 
@@ -44,8 +44,8 @@ func (l *leader) run() {
 		if !due {
 			return
 		}
-		for _, op := range step.Requests {
-			l.state.Requests[op.ID] = op
+		for _, op := range step.Operations {
+			l.state.Operations[op.ID] = op
 		}
 		for _, g := range step.Groups {
 			l.state.Groups[g.Name] = g
@@ -85,8 +85,8 @@ func TestCommitAfterExpiryIsRefused(t *testing.T) {
 	late := l.submit("1", "a", "b", fleet.CutoverClosed)
 	l.run()
 	l.expect("b", "", "")
-	if !l.state.Requests[late].Refused || l.state.Groups["a"].Cutover.ID != "2" {
-		t.Fatalf("the late commit ended as %+v", l.state.Requests[late])
+	if !l.state.Operations[late].Refused || l.state.Groups["a"].Cutover.ID != "2" {
+		t.Fatalf("the late commit ended as %+v", l.state.Operations[late])
 	}
 }
 

@@ -23,8 +23,8 @@ const (
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationResync, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next, KeepsSpec: true,
-		Limit: limit,
-		Words: func(op fleet.Operation) string { return "full sync of the replica on " + nameOf(op) },
+		Limit:    limit,
+		Describe: func(op fleet.Operation) string { return "full sync of the replica on " + nameOf(op) },
 	}
 }
 

@@ -86,7 +86,7 @@ func TestNext(t *testing.T) {
 			op.Phase = fleet.OperationRunning
 		}
 		step, _ := next(state, op, operation.Options{Late: c.late, Known: func(string) time.Duration { return time.Hour }})
-		got := step.Requests[0]
+		got := step.Operations[0]
 		if got.Refused != c.refused || !c.refused && got.Phase != c.phase || !strings.Contains(got.Outcome+got.Waits, c.want) {
 			t.Errorf("%s: got phase %s, refused %t, %q", name, got.Phase, got.Refused, got.Outcome+got.Waits)
 		}

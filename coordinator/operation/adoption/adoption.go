@@ -28,7 +28,7 @@ import (
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationAdopt, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Gate: differsFromShown, Next: next,
-		Words: func(op fleet.Operation) string { return "adoption of group " + group(op) },
+		Describe: func(op fleet.Operation) string { return "adoption of group " + group(op) },
 	}
 }
 

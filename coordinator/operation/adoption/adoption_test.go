@@ -18,7 +18,7 @@ func asked() fleet.State {
 	state := adopttest.Group("1", "2", "3")
 	rec := adopt.Record(nil, "shop", adopt.Find(state, adopt.Ask{Fleet: "shop", Group: "main"}), "sealed")
 	state.Spec, state.Groups = &rec, map[string]fleet.Group{}
-	state.Requests = map[string]fleet.Operation{"a": operation.Upon(fleet.SpecRecord{}, rec, adoption.New("a", "me", state.Now, "main"))}
+	state.Operations = map[string]fleet.Operation{"a": operation.Upon(fleet.SpecRecord{}, rec, adoption.New("a", "me", state.Now, "main"))}
 	return state
 }
 
@@ -37,9 +37,9 @@ func TestAdoption(t *testing.T) {
 		"the group was removed":         {changed: true, unmarked: true, want: "done true the spec no longer marks"},
 	} {
 		state := asked()
-		if op := state.Requests["a"]; tc.begun {
+		if op := state.Operations["a"]; tc.begun {
 			op.Phase = fleet.OperationRunning
-			state.Requests["a"] = op
+			state.Operations["a"] = op
 		}
 		if tc.changed {
 			delete(state.Reports, "n3")
@@ -54,7 +54,7 @@ func TestAdoption(t *testing.T) {
 		if !due {
 			t.Fatalf("%s: nothing is due", name)
 		}
-		op := s.Requests[0]
+		op := s.Operations[0]
 		if got := fmt.Sprint(op.Phase, " ", op.Refused, " ", op.Waits, op.Outcome); !strings.HasPrefix(got, tc.want) {
 			t.Errorf("%s: %q, want %q", name, got, tc.want)
 		}
@@ -63,7 +63,7 @@ func TestAdoption(t *testing.T) {
 
 func TestAbortedAdoption(t *testing.T) {
 	state := asked()
-	op, spec, err := kinds.All().Abort(state, state.Requests["a"], "me")
+	op, spec, err := kinds.All().Abort(state, state.Operations["a"], "me")
 	if err != nil || !op.Refused || len(spec.Spec.Groups)+len(spec.Adopt)+len(spec.Passwords) > 0 {
 		t.Errorf("%+v\n%+v\n%v", op, spec, err)
 	}
@@ -72,13 +72,13 @@ func TestAbortedAdoption(t *testing.T) {
 // TestKeysAreDropped checks that no private key stays in the record of a completed or aborted operation.
 func TestKeysAreDropped(t *testing.T) {
 	state := asked()
-	op, key := state.Requests["a"], fleet.Authority{Chain: "chain", Key: "encrypted"}
+	op, key := state.Operations["a"], fleet.Authority{Chain: "chain", Key: "encrypted"}
 	op.Certify = fleet.Certify{Client: key, Authority: key}
-	state.Requests["a"] = op
+	state.Operations["a"] = op
 	aborted, _, err := kinds.All().Abort(state, op, "me")
 	state.Groups["main"] = fleet.Group{Name: "main"}
 	s, _ := kinds.All().Next(state, operation.Options{})
-	if got := fmt.Sprint(aborted.Certify, s.Requests[0].Certify); err != nil || strings.Contains(got, key.Key) {
+	if got := fmt.Sprint(aborted.Certify, s.Operations[0].Certify); err != nil || strings.Contains(got, key.Key) {
 		t.Errorf("%s, %v", got, err)
 	}
 }

@@ -28,7 +28,7 @@ const (
 func Unshare() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationUnshare, Phases: []fleet.OperationPhase{Joining, Sharing, Parting}, Next: unshare, Own: begin, KeepsSpec: true,
-		Words: func(op fleet.Operation) string { return "migration of group " + group(op) + " to dedicated sentinels" },
+		Describe: func(op fleet.Operation) string { return "migration of group " + group(op) + " to dedicated sentinels" },
 	}
 }
 
@@ -104,12 +104,12 @@ func end(state fleet.State, op fleet.Operation, rec fleet.Group, v vote) (operat
 		}
 	}
 	s, _ := operation.Finish(state, op, false, outcome)
-	return change(state, s.Requests[0], rec, nil, "now monitored only by dedicated sentinels")
+	return change(state, s.Operations[0], rec, nil, "now monitored only by dedicated sentinels")
 }
 
 func change(state fleet.State, op fleet.Operation, rec fleet.Group, shared *fleet.Shared, what string) (operation.Step, bool) {
 	marks := *rec.Adopted
 	marks.Shared, rec.Adopted, op.Waits = shared, &marks, ""
 	event := operation.Event(state, rec.Name, op, "group "+rec.Name+": "+what, "the group is migrating from sentinels shared with other masters")
-	return operation.Step{Requests: []fleet.Operation{op}, Groups: []fleet.Group{rec}, Events: []fleet.Event{event}}, true
+	return operation.Step{Operations: []fleet.Operation{op}, Groups: []fleet.Group{rec}, Events: []fleet.Event{event}}, true
 }

@@ -27,7 +27,7 @@ type fixture struct {
 func adopted() *fixture {
 	f := &fixture{State: adopttest.Shared()}
 	rec := adopt.Record(nil, "shop", adopt.Find(f.State, adopt.Ask{Fleet: "shop", Group: "main", MasterName: "mymaster"}), "sealed")
-	f.Spec, f.Groups, f.Goals, f.Requests = &rec, map[string]fleet.Group{}, map[string]fleet.Goal{}, map[string]fleet.Operation{}
+	f.Spec, f.Groups, f.Goals, f.Operations = &rec, map[string]fleet.Group{}, map[string]fleet.Goal{}, map[string]fleet.Operation{}
 	f.follow()
 	return f
 }
@@ -83,8 +83,8 @@ func (f *fixture) step() string {
 	if !due {
 		return ""
 	}
-	op := s.Requests[0]
-	f.Requests[op.ID] = op
+	op := s.Operations[0]
+	f.Operations[op.ID] = op
 	for _, g := range s.Groups {
 		f.Groups[g.Name] = g
 		return string(op.Phase) + ": " + strings.TrimPrefix(s.Events[0].What, "group main: ") + op.Waits
@@ -108,9 +108,9 @@ func (f *fixture) run(until string) (messages []string) {
 }
 
 func (f *fixture) agree() {
-	op := f.Requests["op"]
+	op := f.Operations["op"]
 	op.Agreed = "me"
-	f.Requests["op"] = op
+	f.Operations["op"] = op
 }
 
 func (f *fixture) own(node string) *fleet.InstanceReport { return &f.Reports[node].Report.Instances[0] }
@@ -140,8 +140,8 @@ func TestUnshare(t *testing.T) {
 	}
 	f.agree()
 	same(t, f.run(""), "parting: ", fmt.Sprintf(leaves, "n2"), fmt.Sprintf(leaves, "n1"), fmt.Sprintf(leaves, "n3"), "done: now monitored only by dedicated sentinels")
-	if g := f.Goals["n1"].Instances[1]; g.Shared != nil || len(g.Voters()) != 3 || f.Requests["op"].Refused || len(f.Groups["main"].Adopted.Instances) != 3 {
-		t.Errorf("in the end: %+v\n%+v", g, f.Requests["op"])
+	if g := f.Goals["n1"].Instances[1]; g.Shared != nil || len(g.Voters()) != 3 || f.Operations["op"].Refused || len(f.Groups["main"].Adopted.Instances) != 3 {
+		t.Errorf("in the end: %+v\n%+v", g, f.Operations["op"])
 	}
 }
 
@@ -210,7 +210,7 @@ func TestUnshareWithADeadMachine(t *testing.T) {
 	f.agree()
 	same(t, f.run(""), "parting: ", fmt.Sprintf(leaves, "n3"), fmt.Sprintf(leaves, "n2"), fmt.Sprintf(leaves, "n1"),
 		"done: only dedicated sentinels now monitor main; the shared sentinel on n3 is not responding and will be detached when it returns")
-	if shared := f.Goals["n3"].Instances[1].Shared; shared == nil || len(shared.Left) != 3 || f.Requests["op"].Refused {
+	if shared := f.Goals["n3"].Instances[1].Shared; shared == nil || len(shared.Left) != 3 || f.Operations["op"].Refused {
 		t.Errorf("%+v", shared)
 	}
 }
@@ -236,14 +236,14 @@ func TestUnshareWithOneServer(t *testing.T) {
 func TestUnshareBeginsAgain(t *testing.T) {
 	f := adopted()
 	f.run("")
-	f.Requests = map[string]fleet.Operation{"a": {ID: "a", Kind: fleet.OperationRollout, Groups: []string{"main"}, Phase: fleet.OperationCanary, Halted: true}}
+	f.Operations = map[string]fleet.Operation{"a": {ID: "a", Kind: fleet.OperationRollout, Groups: []string{"main"}, Phase: fleet.OperationCanary, Halted: true}}
 	same(t, f.run(""), "joining: ", "sharing: ", forTheOperator)
 	f.agree()
 	f.run("detaching")
-	clear(f.Requests)
+	clear(f.Operations)
 	same(t, f.run("detaching"), "parting: ", fmt.Sprintf(leaves, "n1"))
 	clear(f.Groups)
-	if got := f.step(); !strings.HasPrefix(got, "done: the group no longer exists") || !f.Requests["op"].Refused {
+	if got := f.step(); !strings.HasPrefix(got, "done: the group no longer exists") || !f.Operations["op"].Refused {
 		t.Errorf("without the group: %s", got)
 	}
 }
@@ -255,7 +255,7 @@ func TestUnshareOfTwoGroups(t *testing.T) {
 	f.Groups["second"] = f.Groups["main"]
 	f.Groups["a-made-one"] = fleet.Group{}
 	s, due := kinds.All().Next(f.State, operation.Options{ID: func() string { return "op2" }})
-	if !due || s.Requests[0].Groups[0] != "second" {
+	if !due || s.Operations[0].Groups[0] != "second" {
 		t.Errorf("%+v", s)
 	}
 }

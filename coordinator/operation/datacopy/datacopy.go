@@ -25,7 +25,7 @@ const (
 func Kinds() operation.Kinds {
 	restore := operation.Kind{
 		Name: fleet.OperationRestore, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next, KeepsSpec: true,
-		Words: func(op fleet.Operation) string { return string(op.Kind) + " into " + op.Into },
+		Describe: func(op fleet.Operation) string { return string(op.Kind) + " into " + op.Into },
 	}
 	imported := restore
 	imported.Name = fleet.OperationImport

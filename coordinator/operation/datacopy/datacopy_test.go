@@ -26,7 +26,7 @@ func TestObstacles(t *testing.T) {
 		"a rollout":      {fleet.Operation{Kind: fleet.OperationRollout, Groups: []string{"g"}}, ""},
 	} {
 		tc.other.ID = "a"
-		_, err := datacopy.New(fleet.State{Requests: map[string]fleet.Operation{"a": tc.other}}, fleet.Operation{}, "g")
+		_, err := datacopy.New(fleet.State{Operations: map[string]fleet.Operation{"a": tc.other}}, fleet.Operation{}, "g")
 		if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s: %v, want %q", name, err, tc.want)
 		}
@@ -38,12 +38,12 @@ func TestRecordExpiresUnlessRenewed(t *testing.T) {
 	errtest.Must(t, err)
 	ages := map[string]time.Duration{datacopy.Token(op): time.Minute}
 	o := operation.Options{Known: func(token string) time.Duration { return ages[token] }}
-	state := fleet.State{Spec: &fleet.SpecRecord{}, Requests: map[string]fleet.Operation{"a": op}}
-	if s, due := datacopy.Kinds().Next(state, o); !due || !s.Requests[0].Refused || !strings.Contains(s.Events[0].Why, "run the import again") {
+	state := fleet.State{Spec: &fleet.SpecRecord{}, Operations: map[string]fleet.Operation{"a": op}}
+	if s, due := datacopy.Kinds().Next(state, o); !due || !s.Operations[0].Refused || !strings.Contains(s.Events[0].Why, "run the import again") {
 		t.Errorf("a record that was not renewed gives %+v", s)
 	}
 	op.Renewals++
-	state.Requests["a"] = op
+	state.Operations["a"] = op
 	if s, due := datacopy.Kinds().Next(state, o); due {
 		t.Errorf("a renewed record gives %+v", s)
 	}
@@ -51,9 +51,9 @@ func TestRecordExpiresUnlessRenewed(t *testing.T) {
 
 func TestExpiredCopyShowsInStatus(t *testing.T) {
 	op := fleet.Operation{ID: "b", Kind: fleet.OperationRestore, Into: "g", Phase: fleet.OperationRunning}
-	state := fleet.State{Spec: &fleet.SpecRecord{}, Requests: map[string]fleet.Operation{"b": op}}
+	state := fleet.State{Spec: &fleet.SpecRecord{}, Operations: map[string]fleet.Operation{"b": op}}
 	step, _ := datacopy.Kinds().Next(state, operation.Options{Known: func(string) time.Duration { return time.Minute }})
-	state.Requests["b"] = step.Requests[0]
+	state.Operations["b"] = step.Operations[0]
 	const done = fleet.OperationDone
 	for name, tc := range map[string]struct {
 		other fleet.Operation
@@ -66,20 +66,20 @@ func TestExpiredCopyShowsInStatus(t *testing.T) {
 		"a completed restore":     {fleet.Operation{ID: "c", Into: "g", Phase: done}, 0},
 		"a removal":               {fleet.Operation{ID: "c", Kind: fleet.OperationRemove, Groups: []string{"g"}, Phase: done}, 0},
 	} {
-		state.Requests[tc.other.ID] = tc.other
+		state.Operations[tc.other.ID] = tc.other
 		if s := fleetstatus.NewStatus("f", []fleet.Assessment{{Name: "g"}}).WithFleet(state); len(s.Interrupted) != tc.want {
 			t.Errorf("after %s: %+v", name, s.Interrupted)
 		}
-		delete(state.Requests, tc.other.ID)
+		delete(state.Operations, tc.other.ID)
 	}
 }
 
 // TestGroupViewKeepsAnInterruptedRestore checks that later operations do not hide it from a group's token.
 func TestGroupViewKeepsAnInterruptedRestore(t *testing.T) {
-	state := fleet.State{Requests: map[string]fleet.Operation{
+	state := fleet.State{Operations: map[string]fleet.Operation{
 		"0": {ID: "0", Into: "g", Phase: fleet.OperationDone, Refused: true, Result: []byte(fleetstatus.PartialData)}}}
 	for _, id := range []string{"1", "2", "3", "4", "5", "6"} {
-		state.Requests[id] = fleet.Operation{ID: id, Kind: fleet.OperationFailover, Groups: []string{"g"}, Phase: fleet.OperationDone}
+		state.Operations[id] = fleet.Operation{ID: id, Kind: fleet.OperationFailover, Groups: []string{"g"}, Phase: fleet.OperationDone}
 	}
 	if _, found := fleetstatus.InterruptedCopy(state.Parts().GroupView(fleet.KeysOf("f"), "g", "").State(state.Now), "g"); !found {
 		t.Error("the group's view lacks the restore")

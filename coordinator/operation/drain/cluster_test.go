@@ -69,33 +69,33 @@ func TestClusterRefusals(t *testing.T) {
 
 func TestClusterIsDrainedAndUndrained(t *testing.T) {
 	state := at.HealthyCluster(3, 3, 1)
-	state.Requests = map[string]fleet.Operation{}
+	state.Operations = map[string]fleet.Operation{}
 	step := func(kind fleet.OperationKind, want string) operation.Step {
 		t.Helper()
 		k, _ := drain.Kinds().Of(kind)
 		s, _ := k.Next(state, fleet.Operation{ID: "d", Kind: kind, Node: "n1", Phase: fleet.OperationRunning, Since: state.Now, Within: fleet.Duration(deadline)}, operation.Options{ID: func() string { return "f" }})
-		if got := s.Requests[0].Waits + s.Requests[0].Outcome; got != want {
+		if got := s.Operations[0].Waits + s.Operations[0].Outcome; got != want {
 			t.Fatalf("%q, want %q", got, want)
 		}
 		return s
 	}
 	other := fleet.Operation{ID: "o", Kind: fleet.OperationScale, Phase: fleet.OperationRemoving, Groups: []string{at.Group}}
-	state.Requests["o"] = other
+	state.Operations["o"] = other
 	step(fleet.OperationDrain, "main: waiting for operation o")
-	state.Requests["o"] = fleet.Operation{ID: "o", Kind: fleet.OperationSettings, Phase: fleet.OperationRunning, Groups: other.Groups}
+	state.Operations["o"] = fleet.Operation{ID: "o", Kind: fleet.OperationSettings, Phase: fleet.OperationRunning, Groups: other.Groups}
 	step(fleet.OperationDrain, "main: waiting for operation o")
 	for _, idle := range []fleet.Operation{{Kind: fleet.OperationSettings, Paused: "ann"}, {Kind: fleet.OperationTLS},
 		{Kind: fleet.OperationScale, Paused: "ann"}, {Kind: fleet.OperationRotate}, {Kind: fleet.OperationRollout},
 		{Kind: fleet.OperationScale, Phase: fleet.OperationMoving}, {Kind: fleet.OperationReshard, Phase: fleet.OperationMoving}} {
 		other.Kind, other.Paused, other.Phase = idle.Kind, idle.Paused, cmp.Or(idle.Phase, other.Phase)
-		state.Requests["o"] = other
-		ask := step(fleet.OperationDrain, "").Requests[1]
+		state.Operations["o"] = other
+		ask := step(fleet.OperationDrain, "").Operations[1]
 		if ask.Kind != fleet.OperationShardFailover || ask.Node != "n1" {
 			t.Fatalf("%+v", ask)
 		}
 	}
 	step(fleet.OperationUndrain, "n1 is back in service")
-	state.Requests["f"] = fleet.Operation{ID: "f", By: "operation d", Phase: fleet.OperationDone, Groups: other.Groups}
+	state.Operations["f"] = fleet.Operation{ID: "f", By: "operation d", Phase: fleet.OperationDone, Groups: other.Groups}
 	at.MoveMaster(state, at.ShardMember(state, 1, 1))
 	step(fleet.OperationDrain, "n1 is safe to shut down; masters moved: shards of main")
 	at.At(state, at.ShardMember(state, 3, 1)).Redis.Link = "down"

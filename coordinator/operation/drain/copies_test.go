@@ -26,7 +26,7 @@ func newAffected(t *testing.T, topology fleet.Topology) *affected {
 	f := &affected{fixture: newFixture(t, fleet.Sentinel, 3, 0)}
 	if topology == fleet.Cluster {
 		f.W = assesstest.HealthyCluster(3, 3, 1)
-		f.W.Requests = map[string]fleet.Operation{}
+		f.W.Operations = map[string]fleet.Operation{}
 	}
 	assesstest.EditGroup(f.W, func(g *fleet.Group) { g.EngineBugs = []string{fleet.BugLatePersist} })
 	f.OnEachGoal(func(g *fleet.InstanceGoal) { g.Engine = fleet.EngineRedis }, "n1", "n2", "n3")
@@ -52,10 +52,10 @@ func (f *affected) advance() (moves bool) {
 	}
 	for range 10 {
 		s, _ := kinds.All().Next(f.W, o)
-		for _, op := range s.Requests {
-			f.W.Requests[op.ID] = op
+		for _, op := range s.Operations {
+			f.W.Operations[op.ID] = op
 		}
-		f.Told = append(f.Told, s.Events...)
+		f.Events = append(f.Events, s.Events...)
 		if s.Job != nil && s.Job.Task != operation.TaskCompare {
 			return true
 		} else if s.Job != nil {
@@ -72,7 +72,7 @@ func (f *affected) submit(kind fleet.OperationKind, edit func(*fleet.Operation))
 	}
 	op.By, op.Node, op.Within = "ann", "n1", fleet.Duration(deadline)
 	edit(&op)
-	f.W.Requests[op.ID] = op
+	f.W.Operations[op.ID] = op
 	return op.ID
 }
 
@@ -85,18 +85,18 @@ func TestOnlyADifferenceStopsADrainOrASwitchover(t *testing.T) {
 				t.Run(string(topology)+"/"+string(kind)+"/"+name, func(t *testing.T) {
 					f := newAffected(t, topology)
 					id := f.submit(kind, func(*fleet.Operation) {})
-					if f.advance() || len(f.compared) != 1 || !f.W.Requests[id].Comparing() {
-						t.Fatalf("during the comparison: %+v", f.W.Requests)
+					if f.advance() || len(f.compared) != 1 || !f.W.Operations[id].Comparing() {
+						t.Fatalf("during the comparison: %+v", f.W.Operations)
 					}
 					f.last = result
 					f.last.Ended = f.W.Now
-					moves, op := f.advance(), f.W.Requests[id]
+					moves, op := f.advance(), f.W.Operations[id]
 					if stops := name == "different"; moves == stops || strings.Contains(op.Outcome, "--skip-gate copies") != stops {
 						t.Errorf("a master moves: %t; %+v", moves, op)
 					}
-					told := len(f.Told) > 0 && strings.Contains(f.Told[len(f.Told)-1].What, "not all keys were compared")
+					told := len(f.Events) > 0 && strings.Contains(f.Events[len(f.Events)-1].What, "not all keys were compared")
 					if told != (name == "hot" || name == "an error") {
-						t.Errorf("the events are %+v", f.Told)
+						t.Errorf("the events are %+v", f.Events)
 					}
 				})
 			}
@@ -114,8 +114,8 @@ func TestUrgentSwitchoversOvertakeAComparison(t *testing.T) {
 		f := newAffected(t, fleet.Sentinel)
 		f.submit(fleet.OperationFailover, func(*fleet.Operation) {})
 		f.advance()
-		if id := f.submit(fleet.OperationFailover, edit); !f.advance() || !operation.Begun(f.W.Requests[id]) {
-			t.Errorf("%s: %+v", name, f.W.Requests)
+		if id := f.submit(fleet.OperationFailover, edit); !f.advance() || !operation.Begun(f.W.Operations[id]) {
+			t.Errorf("%s: %+v", name, f.W.Operations)
 		}
 	}
 }
@@ -136,7 +136,7 @@ func TestStoppingMasterIsMovedDuringAndAfterAComparison(t *testing.T) {
 					instances[i].Unit.Stopping = instances[i].Redis != nil
 				}
 				if !f.advance() {
-					t.Errorf("%s, %s, a replica differs: %t: no master moves: %+v", topology, kind, differs, f.W.Requests)
+					t.Errorf("%s, %s, a replica differs: %t: no master moves: %+v", topology, kind, differs, f.W.Operations)
 				}
 			}
 		}
@@ -151,7 +151,7 @@ func TestComparisonExtendsOnlyTheDefaultDeadline(t *testing.T) {
 			f.advance()
 			f.wait(deadline / 2)
 		}
-		if op := f.W.Requests[id]; op.Refused == extend {
+		if op := f.W.Operations[id]; op.Refused == extend {
 			t.Errorf("default deadline %t: %+v", extend, op)
 		}
 	}

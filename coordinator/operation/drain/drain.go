@@ -30,8 +30,8 @@ const (
 func Kinds() operation.Kinds {
 	begun := []fleet.OperationPhase{fleet.OperationRunning}
 	return operation.Kinds{
-		{Name: fleet.OperationDrain, Phases: begun, Next: drain, KeepsSpec: true, Words: func(op fleet.Operation) string { return "drain of " + op.Node }},
-		{Name: fleet.OperationUndrain, Phases: begun, Next: undrain, KeepsSpec: true, Words: func(op fleet.Operation) string { return "undrain of " + op.Node }},
+		{Name: fleet.OperationDrain, Phases: begun, Next: drain, KeepsSpec: true, Describe: func(op fleet.Operation) string { return "drain of " + op.Node }},
+		{Name: fleet.OperationUndrain, Phases: begun, Next: undrain, KeepsSpec: true, Describe: func(op fleet.Operation) string { return "undrain of " + op.Node }},
 	}
 }
 
@@ -83,7 +83,7 @@ func drain(state fleet.State, op fleet.Operation, o operation.Options) (operatio
 		return operation.Finish(state, op, false, outcome(op, groups, moves))
 	case comparing > 0 && op.Extend && state.Now.Sub(op.Since) >= op.Within.Std()/4:
 		op.Since = state.Now // a comparison counts as progress
-		return operation.Step{Requests: []fleet.Operation{op}}, true
+		return operation.Step{Operations: []fleet.Operation{op}}, true
 	case overdue(state, op, groups):
 		return fail(state, op, Result{Late: true}, fmt.Sprintf("after %s, %s is still not safe to shut down: %s; %s", op.Within, op.Node, listGroups(waits), stays(op)))
 	case due != nil && len(slices.DeleteFunc(moves, done)) < maxConcurrentSwitchovers:
@@ -91,7 +91,7 @@ func drain(state fleet.State, op fleet.Operation, o operation.Options) (operatio
 		ask.Within = failover.ShortRecoveryTimeout
 		events := operation.Unproven(state, due.name, op, unproven)
 		// The step includes op, so that a concurrent pause fails the write.
-		return operation.Step{Requests: []fleet.Operation{op, ask}, Events: events}, true
+		return operation.Step{Operations: []fleet.Operation{op, ask}, Events: events}, true
 	case comparing > 0:
 		return operation.WaitForComparison(op, listGroups(waits))
 	}
@@ -104,7 +104,7 @@ func begin(state fleet.State, op fleet.Operation, groups []group, opposite fleet
 	for _, other := range operation.Open(state) {
 		if other.Kind == opposite && other.Node == op.Node && operation.Begun(other) {
 			ended, _ := operation.Finish(state, other, true, "operation "+op.ID+" superseded it: "+what)
-			s.Requests = append(s.Requests, ended.Requests...)
+			s.Operations = append(s.Operations, ended.Operations...)
 		}
 	}
 	if state.Drained(op.Node) == (opposite == fleet.OperationDrain) {

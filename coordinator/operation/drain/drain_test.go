@@ -21,7 +21,7 @@ func TestDrainOfAMaster(t *testing.T) {
 	f := newFixture(t, fleet.Sentinel, 3, 0)
 	id := f.ask(fleet.OperationDrain, "n1")
 	f.step(id)
-	if move := f.W.Requests["r02"]; !f.W.Drained("n1") || move.Kind != fleet.OperationFailover || move.Node != "n1" || move.Within == 0 || len(move.Force) == 0 {
+	if move := f.W.Operations["r02"]; !f.W.Drained("n1") || move.Kind != fleet.OperationFailover || move.Node != "n1" || move.Within == 0 || len(move.Force) == 0 {
 		t.Fatalf("%+v", move)
 	}
 	want(t, f.reports(id), "begun: main: switchover in progress")
@@ -49,7 +49,7 @@ func TestDrainOfAMaster(t *testing.T) {
 	f.wait(deadline)
 	want(t, f.reports(id), "done: n1 is safe to shut down; masters moved: main to n2")
 	want(t, f.reports(f.ask(fleet.OperationDrain, "n1")), "done: n1 is safe to shut down")
-	want(t, fmt.Sprint(len(f.Told), f.Told[0].Group, ": ", f.Told[0].What), "1main: n1 is drained")
+	want(t, fmt.Sprint(len(f.Events), f.Events[0].Group, ": ", f.Events[0].What), "1main: n1 is drained")
 }
 
 func TestDrainAlongsideARemoval(t *testing.T) {
@@ -208,7 +208,7 @@ func TestDrainAlongsideOtherOperations(t *testing.T) {
 		f.follow("n1")
 		other := fleet.Operation{ID: "other", Kind: tc.kind, Phase: fleet.OperationRunning, Groups: []string{assesstest.Group}}
 		tc.edit(f, &other)
-		f.W.Requests["other"] = other
+		f.W.Operations["other"] = other
 		if message := f.reports(id); (message == "begun: main: waiting for operation other") != tc.waits || !tc.waits && !strings.HasPrefix(message, "done") {
 			t.Errorf("%s: %s", name, message)
 		}
@@ -280,7 +280,7 @@ func TestRefusals(t *testing.T) {
 	want(t, fmt.Sprint(drain.Refusals(newFixture(t, fleet.Replication, 1, 0).W, "n1", nil)), "[main: no copy of its data would be left]")
 	f := newFixture(t, fleet.Replication, 2, 0)
 	f.redis("n2").ReplicaPriority = 0
-	op := f.W.Requests[f.ask(fleet.OperationDrain, "n1")]
+	op := f.W.Operations[f.ask(fleet.OperationDrain, "n1")]
 	want(t, fmt.Sprint(op.Refused, f.W.Drained("n1"), " ", op.Outcome), "true false main: the group has no sentinels, so no replica can replace the master on n1; nothing was changed")
 	want(t, f.reports(f.ask(fleet.OperationDrain, "n1", "main")), "done: n1 is safe to shut down; skipped: main")
 }
@@ -292,7 +292,7 @@ func TestUndrain(t *testing.T) {
 	f.step(f.ask(fleet.OperationDrain, "n3"))
 	f.follow("n1")
 	id := f.ask(fleet.OperationUndrain, "n3")
-	want(t, fmt.Sprint(f.W.Drained("n3"), " ", f.W.Requests["r01"].Outcome), "false operation r02 superseded it: n3 is no longer drained")
+	want(t, fmt.Sprint(f.W.Drained("n3"), " ", f.W.Operations["r01"].Outcome), "false operation r02 superseded it: n3 is no longer drained")
 	want(t, f.reports(id), "begun: main: the server on n3 is not in sync yet")
 	f.redis("n3").ReplicaPriority = 100
 	want(t, f.reports(id), "begun: main: waiting up to 10 s for the sentinels to see that n3 is eligible for promotion")
@@ -314,7 +314,7 @@ func TestUndrain(t *testing.T) {
 	id = f.ask(fleet.OperationUndrain, "n3")
 	f.without("n3", fleet.KindRedis)
 	want(t, f.reports(id), "begun: main: the sentinel on n3 is down or unreachable")
-	want(t, fmt.Sprint(len(f.Told), " ", f.Told[1].What), "2 n3 is no longer drained")
+	want(t, fmt.Sprint(len(f.Events), " ", f.Events[1].What), "2 n3 is no longer drained")
 }
 
 // TestTheLastWordCounts checks that a drain cancels only a running undrain of the same node.
@@ -322,7 +322,7 @@ func TestTheLastWordCounts(t *testing.T) {
 	f := newFixture(t, fleet.Sentinel, 3, 0)
 	f.ask(fleet.OperationUndrain, "n3")
 	other, first := f.ask(fleet.OperationUndrain, "n2"), f.ask(fleet.OperationDrain, "n3")
-	f.W.Requests["x"] = fleet.Operation{ID: "x", Kind: fleet.OperationUndrain, Node: "n3", Phase: fleet.OperationPending}
+	f.W.Operations["x"] = fleet.Operation{ID: "x", Kind: fleet.OperationUndrain, Node: "n3", Phase: fleet.OperationPending}
 	second := f.ask(fleet.OperationDrain, "n3")
 	var open []string
 	for _, op := range operation.Open(f.W) {
@@ -331,15 +331,15 @@ func TestTheLastWordCounts(t *testing.T) {
 	if !slices.Equal(open, []string{other, first, second, "x"}) {
 		t.Errorf("open are %v", open)
 	}
-	want(t, drain.Kinds().Describe(f.W.Requests[first])+", "+drain.Kinds().Describe(f.W.Requests[other]), "drain of n3, undrain of n2")
+	want(t, drain.Kinds().Describe(f.W.Operations[first])+", "+drain.Kinds().Describe(f.W.Operations[other]), "drain of n3, undrain of n2")
 }
 
 func TestDrainWaitsForANewAOF(t *testing.T) {
 	f := newFixture(t, fleet.Sentinel, 3, 0)
 	id := f.ask(fleet.OperationDrain, "n1")
-	op := f.W.Requests[id]
+	op := f.W.Operations[id]
 	op.Extend = true
-	f.W.Requests[id] = op
+	f.W.Operations[id] = op
 	f.wait(deadline)
 	f.redis("n2").AOFIncomplete, assesstest.Redis(f.W, "n2").AdvancedAt = true, f.Now
 	want(t, f.reports(id), "begun: main: the server on n2 has no complete append-only file yet")

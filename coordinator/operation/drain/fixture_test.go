@@ -44,19 +44,19 @@ func (f *fixture) id() string {
 func (f *fixture) ask(kind fleet.OperationKind, node string, skip ...string) string {
 	op := operation.New(f.id(), "ann", f.W.Now, kind, nil)
 	op.Node, op.Skip, op.Within = node, skip, fleet.Duration(deadline)
-	f.W.Requests[op.ID] = op
+	f.W.Operations[op.ID] = op
 	f.step(op.ID)
 	return op.ID
 }
 
 // step applies the operation's next step and runs the planner.
 func (f *fixture) step(id string) fleet.Operation {
-	kind, _ := drain.Kinds().Of(f.W.Requests[id].Kind)
-	s, _ := kind.Next(f.W, f.W.Requests[id], operation.Options{ID: f.id})
+	kind, _ := drain.Kinds().Of(f.W.Operations[id].Kind)
+	s, _ := kind.Next(f.W, f.W.Operations[id], operation.Options{ID: f.id})
 	f.Take(s)
-	f.Told = append(f.Told, s.Events...)
+	f.Events = append(f.Events, s.Events...)
 	f.Plan()
-	return f.W.Requests[id]
+	return f.W.Operations[id]
 }
 
 // reports runs the operation's next step and returns its status.
@@ -87,8 +87,8 @@ func (f *fixture) follow(master string) {
 
 // end completes a switchover.
 func (f *fixture) end(id string, refused bool, result string) {
-	s, _ := operation.Finish(f.W, f.W.Requests[id], refused, "so it went")
-	s.Requests[0].Result = []byte(result)
+	s, _ := operation.Finish(f.W, f.W.Operations[id], refused, "so it went")
+	s.Operations[0].Result = []byte(result)
 	f.Take(s)
 }
 

@@ -45,7 +45,7 @@ func TestUndrainAtAStandby(t *testing.T) {
 		op.Node, op.Phase, op.Since, op.Within = "n2", fleet.OperationRunning, state.Now, fleet.Duration(deadline)
 		kind, _ := drain.Kinds().Of(op.Kind)
 		s, _ := kind.Next(state, op, operation.Options{})
-		if got := s.Requests[0].Waits + s.Requests[0].Outcome; got != tc.want {
+		if got := s.Operations[0].Waits + s.Operations[0].Outcome; got != tc.want {
 			t.Errorf("%s: %q, want %q", name, got, tc.want)
 		}
 	}

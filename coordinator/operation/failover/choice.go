@@ -11,10 +11,10 @@ import (
 // an operator's choice of another node, or a failed return.
 func nextWithRecord(state fleet.State, op fleet.Operation, o operation.Options) (operation.Step, bool) {
 	step, due := next(state, op, o)
-	if op.To == "" || len(step.Requests) == 0 || step.Requests[0].Phase != fleet.OperationDone {
+	if op.To == "" || len(step.Operations) == 0 || step.Operations[0].Phase != fleet.OperationDone {
 		return step, due
 	}
-	op = step.Requests[0]
+	op = step.Operations[0]
 	g, _ := state.Spec.Spec.Group(group(op))
 	rec, recorded := state.Groups[g.Name]
 	arrived := !op.Refused || ResultOf(op).Switched.MasterAfter == op.To

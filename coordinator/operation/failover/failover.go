@@ -29,7 +29,7 @@ func Kind() operation.Kind {
 		Patience:  queueTimeout,
 		Limit:     queueTimeout,
 		Own:       startAutomatic,
-		Words:     describe,
+		Describe:  describe,
 	}
 }
 

@@ -69,7 +69,7 @@ func TestAPlannedFailover(t *testing.T) {
 			request := operation.New("r0", "test", f.Now.Add(-tc.since), fleet.OperationFailover, []string{assesstest.Group})
 			request.Node, request.Phase, request.Since, request.Within = "n1", tc.phase, request.At, fleet.Duration(2*minute)
 			request.Force = tc.force
-			f.W.Now, f.W.Requests["r0"] = f.Now, request
+			f.W.Now, f.W.Operations["r0"] = f.Now, request
 			s, due := f.Next(operation.Options{Known: func(string) time.Duration { return tc.known }, Job: func(op fleet.Operation) (*operation.Done, bool) {
 				if op.ID != "r0" {
 					t.Errorf("asked for the job of %s", op.ID)
@@ -91,7 +91,7 @@ func messages(s operation.Step) string {
 	if s.Job != nil && s.Job.For.Groups[0] == assesstest.Group && s.Job.For.Node == "n1" && s.Job.For.ID == "r0" {
 		out = append(out, "move")
 	}
-	for _, op := range s.Requests {
+	for _, op := range s.Operations {
 		out = append(out, string(op.Phase))
 		if op.Refused {
 			out = append(out, "refused")
@@ -103,7 +103,7 @@ func messages(s operation.Step) string {
 
 func TestDescribeProgress(t *testing.T) {
 	k := failover.Kind()
-	if got := k.Words(fleet.Operation{Node: "n1", Groups: []string{"main"}}); got != "switchover of main from n1" {
+	if got := k.Describe(fleet.Operation{Node: "n1", Groups: []string{"main"}}); got != "switchover of main from n1" {
 		t.Error(got)
 	}
 }

@@ -80,7 +80,7 @@ func canFavor(state fleet.State, a fleet.Assessment, op fleet.Operation, node st
 // not steer.
 func hasTimeToSteer(state fleet.State, op fleet.Operation) bool {
 	fits := func(since time.Time, limit time.Duration) bool { return state.Now.Sub(since)+favorTimeout <= limit/2 }
-	parent, settings := state.Requests[op.Parent], state.Groups[group(op)].Settings
+	parent, settings := state.Operations[op.Parent], state.Groups[group(op)].Settings
 	isEarlier := func(other fleet.Operation) bool { return other.ID != op.ID && group(other) == group(op) }
 	switch window, inWindow := parent.Window(); {
 	case op.Code == fleet.CodeUnitStopping, slices.ContainsFunc(AskedBy(state, parent), isEarlier):

@@ -23,9 +23,9 @@ func TestASwitchoverFavorsAPreferredReplica(t *testing.T) {
 	drain := func(within time.Duration, retry bool) change {
 		return func(s *fleet.State, op *fleet.Operation) {
 			op.Parent = "p"
-			s.Requests["p"] = fleet.Operation{ID: "p", Kind: fleet.OperationDrain, Since: s.Now, Within: fleet.Duration(within)}
+			s.Operations["p"] = fleet.Operation{ID: "p", Kind: fleet.OperationDrain, Since: s.Now, Within: fleet.Duration(within)}
 			if retry {
-				s.Requests["0"] = fleet.Operation{ID: "0", Parent: "p", Groups: op.Groups, Phase: fleet.OperationDone}
+				s.Operations["0"] = fleet.Operation{ID: "0", Parent: "p", Groups: op.Groups, Phase: fleet.OperationDone}
 			}
 		}
 	}
@@ -35,7 +35,7 @@ func TestASwitchoverFavorsAPreferredReplica(t *testing.T) {
 			if window > 0 {
 				parent.Windows, op.Part = []fleet.Window{{Opens: s.Now, Closes: s.Now.Add(window)}}, "p"
 			}
-			op.Parent, s.Requests["p"] = "p", parent
+			op.Parent, s.Operations["p"] = "p", parent
 			assesstest.EditGroup(*s, func(g *fleet.Group) {
 				g.Settings = &fleet.Settings{Rolling: &fleet.Rolling{Given: given, Since: s.Now}}
 			})
@@ -74,9 +74,9 @@ func TestASwitchoverFavorsAPreferredReplica(t *testing.T) {
 			op := failover.New("r0", "test", state.Now, assesstest.Group)
 			op.Node = "n1"
 			c.edit(&state, &op)
-			state.Requests[op.ID] = op
+			state.Operations[op.ID] = op
 			step, _ := failover.Kind().Next(state, op, noJobs())
-			if got := step.Requests[0].Favored + " " + messages(step); !strings.HasPrefix(got, c.want) || step.Requests[0].To != "" {
+			if got := step.Operations[0].Favored + " " + messages(step); !strings.HasPrefix(got, c.want) || step.Operations[0].To != "" {
 				t.Errorf("%q, want %q", got, c.want)
 			}
 		})
@@ -88,7 +88,7 @@ func TestOnlyAnOpenSwitchoverSetsAPriority(t *testing.T) {
 	op := failover.New("r0", "test", f.Now, assesstest.Group)
 	op.Favored = "n3"
 	for _, op.Phase = range []fleet.OperationPhase{fleet.OperationSteering, fleet.OperationRunning, fleet.OperationDone} {
-		f.W.Requests[op.ID] = op
+		f.W.Operations[op.ID] = op
 		f.Plan()
 		if got := f.W.InstanceGoal("n3", assesstest.Group, fleet.KindRedis).Preferred; got != (op.Phase != fleet.OperationDone) {
 			t.Errorf("in phase %s, Preferred is %t", op.Phase, got)

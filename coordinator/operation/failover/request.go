@@ -31,7 +31,7 @@ func For(state fleet.State, asker fleet.Operation, id, group, node string, force
 
 // AskedBy returns the switchovers that asker requested, oldest first.
 func AskedBy(state fleet.State, asker fleet.Operation) (moves []fleet.Operation) {
-	for _, op := range state.Requests {
+	for _, op := range state.Operations {
 		if op.ParentID() == asker.ID && asker.ID != "" {
 			moves = append(moves, op)
 		}

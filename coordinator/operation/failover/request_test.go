@@ -14,11 +14,11 @@ import (
 func TestAskedByAnOperation(t *testing.T) {
 	t.Parallel()
 	asker, other := fleet.Operation{ID: "a"}, fleet.Operation{ID: "b"}
-	state := fleet.State{Groups: map[string]fleet.Group{"carts": {Cluster: &fleet.Layout{}}}, Requests: map[string]fleet.Operation{}}
+	state := fleet.State{Groups: map[string]fleet.Group{"carts": {Cluster: &fleet.Layout{}}}, Operations: map[string]fleet.Operation{}}
 	for _, op := range []fleet.Operation{
 		failover.For(state, asker, "3", "carts", "n2"), failover.For(state, other, "2", "cache", "n1"), failover.For(state, asker, "1", "cache", "n1", "drift"),
 	} {
-		state.Requests[op.ID] = op
+		state.Operations[op.ID] = op
 	}
 	moves := failover.AskedBy(state, asker)
 	if len(moves) != 2 || moves[0].ID != "1" || moves[1].ID != "3" {

@@ -80,7 +80,7 @@ func startReturn(state fleet.State, group string, o operation.Options) (operatio
 	op := New(o.ID(), "the coordinator, because of preferred_master", state.Now, group)
 	op.Code, op.Node, op.To, op.Within = fleet.CodeMasterReturn, a.Master.Node, p.Target, ShortRecoveryTimeout
 	event := operation.Event(state, group, op, "returning the master to "+op.To, "the spec sets preferred_master")
-	return operation.Step{Requests: []fleet.Operation{op}, Groups: []fleet.Group{rec}, Events: []fleet.Event{event}}, true
+	return operation.Step{Operations: []fleet.Operation{op}, Groups: []fleet.Group{rec}, Events: []fleet.Event{event}}, true
 }
 
 // comparisonFor returns the comparison that must precede a return. It covers all replicas, since any may be promoted.

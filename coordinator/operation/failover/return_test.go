@@ -79,7 +79,7 @@ func (f *preferring) request(edit func(*fleet.Operation)) {
 	f.ids++
 	op := failover.New(fmt.Sprintf("a%03d", f.ids), "ann", f.Now, assesstest.Group)
 	edit(&op)
-	f.W.Requests[op.ID] = op
+	f.W.Operations[op.ID] = op
 	f.run(time.Minute)
 }
 
@@ -165,7 +165,7 @@ func TestAnOperatorsChoice(t *testing.T) {
 // overdue returns a healthy group whose master on n1 may return to n3.
 func overdue() fleet.State {
 	state := assesstest.Healthy(fleet.Sentinel, 3)
-	state.Requests = map[string]fleet.Operation{}
+	state.Operations = map[string]fleet.Operation{}
 	state.Spec.Spec.Groups[0].PreferredMaster.Nodes = []string{"n3"}
 	assesstest.EditGroup(state, func(g *fleet.Group) {
 		g.Return = fleet.MasterReturn{Master: "n1", Away: true, Since: state.Now.Add(-time.Hour)}
@@ -181,7 +181,7 @@ func drainNode(state *fleet.State, node string) {
 
 func TestWhatPreventsAReturn(t *testing.T) {
 	open := func(op fleet.Operation) func(*fleet.State) {
-		return func(s *fleet.State) { op.ID = "0"; s.Requests[op.ID] = op }
+		return func(s *fleet.State) { op.ID = "0"; s.Operations[op.ID] = op }
 	}
 	for name, c := range map[string]struct {
 		edit func(*fleet.State)
@@ -208,7 +208,7 @@ func TestWhatPreventsAReturn(t *testing.T) {
 			c.edit(&state)
 			step, due := failover.Kind().Own(state, operation.Options{ID: func() string { return "1" }})
 			p := assess.Group(state, assesstest.Group).Preference
-			if due != (c.want == "") || !strings.Contains(p.Blocked, c.want) || due && step.Requests[0].To != "n3" {
+			if due != (c.want == "") || !strings.Contains(p.Blocked, c.want) || due && step.Operations[0].To != "n3" {
 				t.Errorf("due is %t: %+v", due, p)
 			}
 		})
@@ -245,7 +245,7 @@ func TestAReturnPassesTheCopiesGate(t *testing.T) {
 			got = "wait"
 		case step.Job != nil:
 			got = "compare"
-		case len(step.Requests) > 0:
+		case len(step.Operations) > 0:
 			got = "return"
 		case strings.Contains(step.Groups[0].Return.Failure, "differs from its master"):
 			got = fmt.Sprintf("back off, %d attempt", step.Groups[0].Return.Attempts)
@@ -263,12 +263,12 @@ func TestAReturnYields(t *testing.T) {
 		"the master is stopping": func(s *fleet.State) { assesstest.Redis(*s, "n1").Unit.Stopping = true },
 		"n2 is drained":          func(s *fleet.State) { drainNode(s, "n2") },
 		"no longer preferred":    func(s *fleet.State) { s.Spec.Spec.Groups[0].PreferredMaster.Nodes = nil },
-		"another operation":      func(s *fleet.State) { s.Requests["2"] = failover.New("2", "ann", s.Now, assesstest.Group) },
+		"another operation":      func(s *fleet.State) { s.Operations["2"] = failover.New("2", "ann", s.Now, assesstest.Group) },
 	} {
 		state := overdue()
 		op := failover.New("1", "test", state.Now, assesstest.Group)
 		op.Code, op.Node, op.To, op.Phase, op.Since = fleet.CodeMasterReturn, "n1", "n3", fleet.OperationSteering, state.Now
-		state.Requests[op.ID] = op
+		state.Operations[op.ID] = op
 		edit(&state)
 		if step, _ := failover.Kind().Next(state, op, noJobs()); !strings.Contains(messages(step), want) {
 			t.Errorf("%q, want %q", messages(step), want)

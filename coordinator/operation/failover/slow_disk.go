@@ -38,7 +38,7 @@ func switchoverForSlowDisk(state fleet.State, o operation.Options) (operation.St
 		}
 		what := "moving the master off " + slow.Node + " because its disk is slow"
 		event := operation.Event(state, group, op, what, slow.String())
-		return operation.Step{Requests: []fleet.Operation{op}, Events: []fleet.Event{event}}, true
+		return operation.Step{Operations: []fleet.Operation{op}, Events: []fleet.Event{event}}, true
 	}
 	return operation.Step{}, false
 }

@@ -43,7 +43,7 @@ func ranAgo(ago time.Duration, refused bool, result string) func(*fleet.State) {
 		op := failover.New("0", "test", state.Now, assesstest.Group)
 		op.Code, op.Node, op.Phase, op.Since = fleet.CodeSlowDisk, "n3", fleet.OperationDone, state.Now.Add(-ago)
 		op.Refused, op.Result = refused, json.RawMessage(result)
-		state.Requests = map[string]fleet.Operation{op.ID: op}
+		state.Operations = map[string]fleet.Operation{op.ID: op}
 	}
 }
 
@@ -81,7 +81,7 @@ func TestSwitchoverForSlowDisk(t *testing.T) {
 			if !due {
 				return
 			}
-			op := step.Requests[0]
+			op := step.Operations[0]
 			if op.Node != "n1" || op.To != c.to || op.Code != fleet.CodeSlowDisk || !strings.Contains(step.Events[0].Why, "about 2s") {
 				t.Errorf("got %+v", step)
 			}

@@ -64,14 +64,14 @@ func TestAFailoverToANode(t *testing.T) {
 			}
 			op := operation.New("r0", "test", f.Now.Add(-tc.since), fleet.OperationFailover, []string{assesstest.Group})
 			op.Node, op.To, op.Phase, op.Since = tc.from, "n3", tc.phase, op.At
-			f.W.Requests["r0"] = op
+			f.W.Operations["r0"] = op
 			s, due := f.Next(operation.Options{Job: func(fleet.Operation) (*operation.Done, bool) { return nil, tc.busy }})
-			if got := messages(s); !due || !strings.HasPrefix(got, tc.want) || tc.want == "steering" && (got != tc.want || s.Requests[0].Node != "n1") {
+			if got := messages(s); !due || !strings.HasPrefix(got, tc.want) || tc.want == "steering" && (got != tc.want || s.Operations[0].Node != "n1") {
 				t.Errorf("%v: %q, want %q", due, got, tc.want)
 			}
 		})
 	}
-	if got := failover.Kind().Words(fleet.Operation{Node: "n1", To: "n3", Groups: []string{"main"}}); got != "switchover of main to n3" {
+	if got := failover.Kind().Describe(fleet.Operation{Node: "n1", To: "n3", Groups: []string{"main"}}); got != "switchover of main to n3" {
 		t.Error(got)
 	}
 }

@@ -29,10 +29,10 @@ func TestInAWindow(t *testing.T) {
 		"the master has moved":       {phase: fleet.OperationPending, moved: &operation.Done{Message: "on n2"}, want: "on n2"},
 	} {
 		state := assesstest.Healthy(fleet.Sentinel, 3)
-		state.Requests = map[string]fleet.Operation{"rollout": {Windows: []fleet.Window{{Closes: state.Now.Add(tc.left)}}}}
+		state.Operations = map[string]fleet.Operation{"rollout": {Windows: []fleet.Window{{Closes: state.Now.Add(tc.left)}}}}
 		op := fleet.Operation{ID: "r", Kind: fleet.OperationFailover, Groups: []string{assesstest.Group}, Node: "n1", To: tc.to, Part: "rollout", Phase: tc.phase}
 		s, _ := failover.Kind().Next(state, op, operation.Options{Job: func(fleet.Operation) (*operation.Done, bool) { return tc.moved, false }})
-		if (s.Job != nil) != (tc.want == "") || tc.want != "" && !strings.Contains(s.Requests[0].Outcome, tc.want) {
+		if (s.Job != nil) != (tc.want == "") || tc.want != "" && !strings.Contains(s.Operations[0].Outcome, tc.want) {
 			t.Errorf("%s: %+v", name, s)
 		}
 	}

@@ -51,7 +51,7 @@ func switchoverForStoppingMaster(state fleet.State, o operation.Options) (operat
 			op.Node = node
 			op.Within = fleet.Duration(yieldRecoveryTimeout)
 			op.Force = append(ChecksIgnoredWhenStopping(), fleet.ForceNoReturn)
-			return operation.Step{Requests: []fleet.Operation{op}}, true
+			return operation.Step{Operations: []fleet.Operation{op}}, true
 		}
 	}
 	return operation.Step{}, false
@@ -87,7 +87,7 @@ func hasUsableReplica(state fleet.State, group string) bool {
 func inUse(state fleet.State, group, node string) bool {
 	refused := 0
 	var last fleet.Operation
-	for _, op := range state.Requests {
+	for _, op := range state.Operations {
 		switch {
 		case !slices.Contains(op.Groups, group), op.IsLongRunning(), op.Gate != "",
 			op.Kind != fleet.OperationFailover && !operation.Begun(op):

@@ -28,13 +28,13 @@ func TestYields(t *testing.T) {
 	moved := func(f *operationtest.Fleet, node string, phase fleet.OperationPhase, ago time.Duration) {
 		op := operation.New("r0", "test", f.Now, fleet.OperationFailover, []string{assesstest.Group})
 		op.Node, op.Phase, op.Since = node, phase, f.Now.Add(-ago)
-		f.W.Requests["r0"] = op
+		f.W.Operations["r0"] = op
 	}
 	refused := func(f *operationtest.Fleet, ago time.Duration, result string) {
 		moved(f, "n1", fleet.OperationDone, ago)
-		op := f.W.Requests["r0"]
+		op := f.W.Operations["r0"]
 		op.Refused, op.Result = true, json.RawMessage(result)
-		f.W.Requests["r0"] = op
+		f.W.Operations["r0"] = op
 	}
 	for name, tc := range map[string]struct {
 		edit func(*operationtest.Fleet)
@@ -79,49 +79,49 @@ func TestYields(t *testing.T) {
 			stops(f, "n1")
 			for i := range 3 {
 				refused(f, 4*time.Second-1+time.Duration(i)*time.Second, "")
-				op := f.W.Requests["r0"]
+				op := f.W.Operations["r0"]
 				op.ID = fmt.Sprintf("r%d", i+1)
-				f.W.Requests[op.ID] = op
+				f.W.Operations[op.ID] = op
 			}
-			delete(f.W.Requests, "r0")
+			delete(f.W.Operations, "r0")
 		}, false},
 		"another operation has not begun": {func(f *operationtest.Fleet) {
 			stops(f, "n1")
 			op := operation.New("r0", "test", f.Now, fleet.OperationReplace, []string{assesstest.Group})
 			op.Paused = "alice"
-			f.W.Requests["r0"] = op
+			f.W.Operations["r0"] = op
 		}, true},
 		"a rotation is in its grace": {func(f *operationtest.Fleet) {
 			stops(f, "n1")
-			f.W.Requests["r0"] = fleet.Operation{ID: "r0", Kind: fleet.OperationRotate, Phase: fleet.OperationGrace, Halted: true, Groups: []string{assesstest.Group}}
+			f.W.Operations["r0"] = fleet.Operation{ID: "r0", Kind: fleet.OperationRotate, Phase: fleet.OperationGrace, Halted: true, Groups: []string{assesstest.Group}}
 		}, true},
 		"a rollout has halted": {func(f *operationtest.Fleet) {
 			stops(f, "n1")
-			f.W.Requests["r0"] = fleet.Operation{ID: "r0", Kind: fleet.OperationRollout, Phase: fleet.OperationCanary, Halted: true, Groups: []string{assesstest.Group}}
+			f.W.Operations["r0"] = fleet.Operation{ID: "r0", Kind: fleet.OperationRollout, Phase: fleet.OperationCanary, Halted: true, Groups: []string{assesstest.Group}}
 		}, true},
 		"a failover from another node is paused": {func(f *operationtest.Fleet) {
 			stops(f, "n1")
 			moved(f, "n2", fleet.OperationPending, 0)
-			op := f.W.Requests["r0"]
+			op := f.W.Operations["r0"]
 			op.Paused = "alice"
-			f.W.Requests["r0"] = op
+			f.W.Operations["r0"] = op
 		}, false},
 		"it was refused many times a minute ago": {func(f *operationtest.Fleet) {
 			stops(f, "n1")
 			for i := range 8 {
 				refused(f, time.Minute, "")
-				op := f.W.Requests["r0"]
+				op := f.W.Operations["r0"]
 				op.ID = fmt.Sprintf("r%d", i+1)
-				f.W.Requests[op.ID] = op
+				f.W.Operations[op.ID] = op
 			}
-			delete(f.W.Requests, "r0")
+			delete(f.W.Operations, "r0")
 		}, true},
 		"the failover of another group has begun": {func(f *operationtest.Fleet) {
 			stops(f, "n1")
 			moved(f, "n3", fleet.OperationRunning, 0)
-			op := f.W.Requests["r0"]
+			op := f.W.Operations["r0"]
 			op.Groups = []string{"other"}
-			f.W.Requests["r0"] = op
+			f.W.Operations["r0"] = op
 		}, true},
 		"a group that forms": {func(f *operationtest.Fleet) {
 			stops(f, "n1")
@@ -134,7 +134,7 @@ func TestYields(t *testing.T) {
 			f := operationtest.New(t, fleet.Sentinel, 3)
 			tc.edit(f)
 			s, due := f.Next(operation.Options{ID: func() string { return "own" }, Job: func(fleet.Operation) (*operation.Done, bool) { return nil, true }})
-			for ; due && s.Requests[0].ID != "own"; s, due = f.Next(operation.Options{ID: func() string { return "own" }, Job: func(fleet.Operation) (*operation.Done, bool) { return nil, true }}) {
+			for ; due && s.Operations[0].ID != "own"; s, due = f.Next(operation.Options{ID: func() string { return "own" }, Job: func(fleet.Operation) (*operation.Done, bool) { return nil, true }}) {
 				f.Take(s) // other operations record why they wait
 			}
 			if !tc.want {
@@ -143,10 +143,10 @@ func TestYields(t *testing.T) {
 				}
 				return
 			}
-			if !due || len(s.Requests) != 1 || s.Job != nil {
+			if !due || len(s.Operations) != 1 || s.Job != nil {
 				t.Fatalf("%v: %+v", due, s)
 			}
-			if op := s.Requests[0]; op.ID != "own" || op.Kind != fleet.OperationFailover || op.Node != "n1" || !slices.Equal(op.Groups, []string{assesstest.Group}) ||
+			if op := s.Operations[0]; op.ID != "own" || op.Kind != fleet.OperationFailover || op.Node != "n1" || !slices.Equal(op.Groups, []string{assesstest.Group}) ||
 				op.By != "systemd on n1, which is to stop redis-main-6379" || !slices.Contains(op.Force, "instances") || slices.Contains(op.Force, "failover") || op.Phase != fleet.OperationPending {
 				t.Errorf("%+v", op)
 			}

@@ -32,7 +32,7 @@ const retryTimeout = time.Minute
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationTLS, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next, Inherits: true, Undo: fleet.GroupSpec.WithTLSOf, Limit: retryTimeout,
-		Words: func(op fleet.Operation) string { return "TLS change of " + strings.Join(op.Groups, ", ") },
+		Describe: func(op fleet.Operation) string { return "TLS change of " + strings.Join(op.Groups, ", ") },
 	}
 }
 
@@ -73,7 +73,7 @@ func next(state fleet.State, op fleet.Operation, o operation.Options) (operation
 	switch {
 	case len(s.Groups) > 0:
 		begun, _ := operation.Advance(state, op, fleet.OperationRunning, "")
-		s.Requests = begun.Requests
+		s.Operations = begun.Operations
 		return s, true
 	case len(failures) > 0:
 		return operation.Halt(op, fmt.Sprintf("%s. Fix that and run redfleet operations resume %s, or apply the spec with its previous tls", failures[0], op.ID))
@@ -83,7 +83,7 @@ func next(state fleet.State, op fleet.Operation, o operation.Options) (operation
 		return operation.Finish(state, op, true, "no longer serving: "+strings.Join(op.Groups, ", "))
 	}
 	s, _ = operation.Finish(state, op, false, strings.Join(done, ", "))
-	s.Requests = append(s.Requests, superseded(state, op)...)
+	s.Operations = append(s.Operations, superseded(state, op)...)
 	return s, true
 }
 
@@ -103,7 +103,7 @@ func superseded(state fleet.State, op fleet.Operation) (ended []fleet.Operation)
 		covered := !slices.ContainsFunc(other.Groups, func(name string) bool { return !slices.Contains(op.Groups, name) })
 		if other.Kind == op.Kind && other.Halted && covered {
 			s, _ := operation.Finish(state, other, true, "superseded by operation "+op.ID)
-			ended = append(ended, s.Requests...)
+			ended = append(ended, s.Operations...)
 		}
 	}
 	return ended

@@ -23,7 +23,7 @@ func moving(t *testing.T, from, to fleet.TLSStage) fixture {
 		g.Certified, g.TLS = &fleet.Certified{Changed: 1, Ends: tw.Now.Add(time.Hour)}, fleet.TLSMode{Stage: from, Step: 7, Shift: 9}
 	})
 	tw.W.Spec.Spec.Groups[0].TLS = to
-	tw.W.Requests["r1"] = operation.New("r1", "test", tw.Now, fleet.OperationTLS, []string{"gone", assesstest.Group})
+	tw.W.Operations["r1"] = operation.New("r1", "test", tw.Now, fleet.OperationTLS, []string{"gone", assesstest.Group})
 	tw.follow()
 	return tw
 }
@@ -41,9 +41,9 @@ func (tw fixture) follow() {
 }
 
 func (tw fixture) step(known time.Duration) fleet.Operation {
-	s, _ := ladder.Kind().Next(tw.W, tw.W.Requests["r1"], operation.Options{Known: func(string) time.Duration { return known }})
+	s, _ := ladder.Kind().Next(tw.W, tw.W.Operations["r1"], operation.Options{Known: func(string) time.Duration { return known }})
 	tw.Take(s)
-	return tw.W.Requests["r1"]
+	return tw.W.Operations["r1"]
 }
 
 func TestEachStageIsPassed(t *testing.T) {
@@ -75,7 +75,7 @@ func TestWhatHoldsAStage(t *testing.T) {
 	}
 	other := func(kind fleet.OperationKind, paused string) func(fixture) {
 		return func(tw fixture) {
-			tw.W.Requests["r2"] = fleet.Operation{ID: "r2", Kind: kind, Phase: fleet.OperationRunning, Groups: []string{assesstest.Group}, Paused: paused}
+			tw.W.Operations["r2"] = fleet.Operation{ID: "r2", Kind: kind, Phase: fleet.OperationRunning, Groups: []string{assesstest.Group}, Paused: paused}
 		}
 	}
 	for name, tc := range map[string]struct {
@@ -88,9 +88,9 @@ func TestWhatHoldsAStage(t *testing.T) {
 		"a plaintext client": {fleet.TLSReady, fleet.TLSOn, plaintext, "on n2 from 10.0.0.57"},
 		"that, going back":   {fleet.TLSReady, fleet.TLSOff, plaintext, ""},
 		"that, but forced": {fleet.TLSReady, fleet.TLSOn, func(tw fixture) {
-			op := tw.W.Requests["r1"]
+			op := tw.W.Operations["r1"]
 			op.Force = []string{fleet.ForcePlaintextClients}
-			tw.W.Requests["r1"] = op
+			tw.W.Operations["r1"] = op
 			plaintext(tw)
 		}, ""},
 		"a machine is dead":      {fleet.TLSReady, fleet.TLSOn, func(tw fixture) { assesstest.Kill(tw.W, "n3") }, "to become healthy"},
@@ -141,9 +141,9 @@ func TestOnlyAStepIsDweltOn(t *testing.T) {
 
 func TestAGroupThatWaitsHoldsUpNoOther(t *testing.T) {
 	tw := moving(t, fleet.TLSBoth, fleet.TLSOn)
-	more, op := tw.W.Spec.Spec.Groups[0], tw.W.Requests["r1"]
+	more, op := tw.W.Spec.Spec.Groups[0], tw.W.Operations["r1"]
 	more.Name, op.Groups = "more", []string{"more", assesstest.Group}
-	tw.W.Spec.Spec.Groups, tw.W.Requests["r1"] = append(tw.W.Spec.Spec.Groups, more), op
+	tw.W.Spec.Spec.Groups, tw.W.Operations["r1"] = append(tw.W.Spec.Spec.Groups, more), op
 	tw.W.Groups["more"] = fleet.Group{Name: "more", ID: "more", Phase: fleet.PhaseServing} // it has no issuer yet
 	if op := tw.step(ladder.Dwell); tw.way().Stage != fleet.TLSReady || tw.W.Groups["more"].TLS.Step != 0 {
 		t.Errorf("%+v and %+v: %q", tw.way(), tw.W.Groups["more"].TLS, op.Waits)
@@ -156,10 +156,10 @@ func TestAClusterReconnectsAtTheLastTwoStages(t *testing.T) {
 		next := func(done *operation.Done, busy bool) operation.Step {
 			assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.Cluster = &fleet.Layout{} })
 			defer assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.Cluster = nil })
-			s, _ := ladder.Kind().Next(tw.W, tw.W.Requests["r1"], operation.Options{
+			s, _ := ladder.Kind().Next(tw.W, tw.W.Operations["r1"], operation.Options{
 				Known: func(string) time.Duration { return 0 }, Job: func(fleet.Operation) (*operation.Done, bool) { return done, busy }})
-			for _, op := range s.Requests {
-				tw.W.Requests[op.ID] = op
+			for _, op := range s.Operations {
+				tw.W.Operations[op.ID] = op
 			}
 			return s
 		}
@@ -173,7 +173,7 @@ func TestAClusterReconnectsAtTheLastTwoStages(t *testing.T) {
 			if tw.follow(); stage == fleet.TLSReady {
 				continue
 			}
-			if s := next(nil, true); s.Job != nil || !strings.Contains(s.Requests[0].Waits, "reconnect") {
+			if s := next(nil, true); s.Job != nil || !strings.Contains(s.Operations[0].Waits, "reconnect") {
 				t.Errorf("while another job runs: %+v", s)
 			}
 			if s := next(nil, false); s.Job == nil || s.Job.Task != operation.TaskReconnect || !slices.Equal(s.Job.For.Groups, []string{assesstest.Group}) {
@@ -185,7 +185,7 @@ func TestAClusterReconnectsAtTheLastTwoStages(t *testing.T) {
 			}
 			tw.follow()
 		}
-		if op := next(nil, false).Requests[0]; op.Phase != fleet.OperationDone || op.Refused || op.Cluster.Round != 2 {
+		if op := next(nil, false).Operations[0]; op.Phase != fleet.OperationDone || op.Refused || op.Cluster.Round != 2 {
 			t.Errorf("after %q: %+v", err, op)
 		}
 	}
@@ -212,8 +212,8 @@ func TestAStageThatKeepsFailingHalts(t *testing.T) {
 		n2 := assesstest.Redis(tw.W, "n2")
 		n2.TLS = fleet.TLSReport{Waits: "Unable to listen on this port"}
 		tc.edit(tw, n2)
-		s, _ := ladder.Kind().Next(tw.W, tw.W.Requests["r1"], operation.Options{Late: tc.late, Known: func(string) time.Duration { return tc.known }})
-		if op := s.Requests[0]; op.Halted != tc.halts || op.Halted && !strings.Contains(op.Waits, "on n2 cannot apply the TLS stage prepared: Unable to listen on this port. Fix that") {
+		s, _ := ladder.Kind().Next(tw.W, tw.W.Operations["r1"], operation.Options{Late: tc.late, Known: func(string) time.Duration { return tc.known }})
+		if op := s.Operations[0]; op.Halted != tc.halts || op.Halted && !strings.Contains(op.Waits, "on n2 cannot apply the TLS stage prepared: Unable to listen on this port. Fix that") {
 			t.Errorf("%s: %+v", name, op)
 		}
 	}
@@ -227,28 +227,28 @@ func TestALaterChangeEndsAHaltedOne(t *testing.T) {
 		"another kind": {Kind: fleet.OperationRollout, Halted: true, Groups: []string{assesstest.Group}},
 	} {
 		op.ID, op.Phase = id, fleet.OperationRunning
-		tw.W.Requests[id] = op
+		tw.W.Operations[id] = op
 	}
-	s, _ := ladder.Kind().Next(tw.W, tw.W.Requests["r1"], operation.Options{})
-	if len(s.Requests) != 2 || s.Requests[1].ID != "halted" || s.Requests[1].Phase != fleet.OperationDone || !s.Requests[1].Refused {
-		t.Errorf("%+v", s.Requests)
+	s, _ := ladder.Kind().Next(tw.W, tw.W.Operations["r1"], operation.Options{})
+	if len(s.Operations) != 2 || s.Operations[1].ID != "halted" || s.Operations[1].Phase != fleet.OperationDone || !s.Operations[1].Refused {
+		t.Errorf("%+v", s.Operations)
 	}
 }
 
 func TestOtherGroupsAdvanceBeforeAHalt(t *testing.T) {
 	tw := moving(t, fleet.TLSPrepared, fleet.TLSOn)
 	assesstest.Redis(tw.W, "n2").TLS = fleet.TLSReport{Waits: "Unable to listen on this port"}
-	more, op := tw.W.Spec.Spec.Groups[0], tw.W.Requests["r1"]
+	more, op := tw.W.Spec.Spec.Groups[0], tw.W.Operations["r1"]
 	more.Name, more.TLS, op.Groups = "more", fleet.TLSOff, []string{assesstest.Group, "more"}
 	tw.W.Spec.Spec.Groups = append(tw.W.Spec.Spec.Groups, more)
 	tw.W.Groups["more"] = fleet.Group{Name: "more", ID: "more", Phase: fleet.PhaseServing, TLS: fleet.TLSMode{Stage: fleet.TLSPrepared, Step: 1}}
 	o := operation.Options{Late: true, Known: func(string) time.Duration { return time.Hour }}
 	s, _ := ladder.Kind().Next(tw.W, op, o)
-	if len(s.Groups) != 1 || s.Requests[0].Halted {
+	if len(s.Groups) != 1 || s.Operations[0].Halted {
 		t.Fatalf("the other group does not advance: %+v", s)
 	}
 	tw.W.Groups["more"] = s.Groups[0]
-	if s, _ = ladder.Kind().Next(tw.W, s.Requests[0], o); !s.Requests[0].Halted {
+	if s, _ = ladder.Kind().Next(tw.W, s.Operations[0], o); !s.Operations[0].Halted {
 		t.Errorf("it does not halt afterwards: %+v", s)
 	}
 }

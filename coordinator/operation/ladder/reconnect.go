@@ -44,11 +44,11 @@ func (re reconnects) run(state fleet.State, op fleet.Operation, group string, o 
 		return operation.Wait(op, waits)
 	case done == nil:
 		re.Running, op.Waits = group, waits
-		return operation.Step{Requests: re.into(op), Job: &operation.Job{For: one, Task: operation.TaskReconnect}}, true
+		return operation.Step{Operations: re.into(op), Job: &operation.Job{For: one, Task: operation.TaskReconnect}}, true
 	}
 	re.Running, re.Done[group] = "", state.Groups[group].TLS.Step
 	op.Cluster.Round++
-	s := operation.Step{Requests: re.into(op)}
+	s := operation.Step{Operations: re.into(op)}
 	if done.Err != "" {
 		s.Events = []fleet.Event{operation.Event(state, group, op, "not all links of "+group+" have reconnected after a TLS stage", done.Err+"; see redfleet verify "+group)}
 	}

@@ -38,8 +38,8 @@ type Fleet struct {
 	seen   map[string]time.Time
 	// Largest and Most are the maximum numbers of records and groups in one step.
 	Largest, Most int
-	// Told collects the operations' events.
-	Told []fleet.Event
+	// Events collects the operations' events.
+	Events []fleet.Event
 }
 
 // Reset is one SENTINEL RESET.
@@ -53,7 +53,7 @@ func New(t *testing.T, topology fleet.Topology, nodes int) *Fleet {
 	t.Helper()
 	f := &Fleet{t: t, W: assesstest.Healthy(topology, nodes), Dead: map[string]bool{}, Known: map[string][]string{},
 		Forgot: map[string]string{}, Master: "n1", Now: assesstest.Now(), seen: map[string]time.Time{}}
-	f.W.Requests, f.W.Services = map[string]fleet.Operation{}, nil
+	f.W.Operations, f.W.Services = map[string]fleet.Operation{}, nil
 	for i := range nodes {
 		node := fmt.Sprintf("n%d", i+1)
 		for j := range nodes {
@@ -81,8 +81,8 @@ func (f *Fleet) Ask(node, with string) replace.Plan {
 	if len(p.Refused) > 0 {
 		f.t.Fatalf("refused: %v", p.Refused)
 	}
-	op := replace.New(fmt.Sprintf("r%d", len(f.W.Requests)), "test", f.Now, p)
-	f.W.Requests[op.ID] = op
+	op := replace.New(fmt.Sprintf("r%d", len(f.W.Operations)), "test", f.Now, p)
+	f.W.Operations[op.ID] = op
 	rec := replace.NewSpec(*f.W.Spec, p)
 	f.W.Spec = &rec
 	return p
@@ -99,10 +99,10 @@ func (f *Fleet) Pass() {
 			}
 		}
 		s, _ := f.Next(operation.Options{Known: func(token string) time.Duration { return f.Now.Sub(f.seen[token]) }})
-		f.Largest = max(f.Largest, len(s.Requests)+len(s.Groups)+len(s.Events))
-		f.Most, f.Told = max(f.Most, len(s.Groups)), append(f.Told, s.Events...)
-		for _, op := range s.Requests {
-			f.W.Requests[op.ID] = op
+		f.Largest = max(f.Largest, len(s.Operations)+len(s.Groups)+len(s.Events))
+		f.Most, f.Events = max(f.Most, len(s.Groups)), append(f.Events, s.Events...)
+		for _, op := range s.Operations {
+			f.W.Operations[op.ID] = op
 		}
 		for _, g := range s.Groups {
 			f.W.Groups[g.Name] = g
@@ -237,7 +237,7 @@ func (f *Fleet) Until(what string, passes int, ok func() bool) {
 		}
 		f.Pass()
 	}
-	for _, op := range f.W.Requests {
+	for _, op := range f.W.Operations {
 		f.t.Logf("%s: %s", op.ID, kinds.All().DescribeProgress(op))
 	}
 	a := assess.Group(f.W, assesstest.Group)
@@ -258,8 +258,8 @@ func (f *Fleet) Next(o operation.Options) (operation.Step, bool) {
 
 // Take applies a step's operation and group records.
 func (f *Fleet) Take(s operation.Step) {
-	for _, op := range s.Requests {
-		f.W.Requests[op.ID] = op
+	for _, op := range s.Operations {
+		f.W.Operations[op.ID] = op
 	}
 	for _, g := range s.Groups {
 		f.W.Groups[g.Name] = g

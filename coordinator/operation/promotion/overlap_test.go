@@ -17,11 +17,11 @@ import (
 func fixtureAt(t *testing.T, state fleet.SiteState, open ...fleet.Operation) *operationtest.Fleet {
 	f := operationtest.New(t, fleet.Sentinel, 3)
 	f.W = assesstest.AtSite(stands(state))
-	f.W.Requests = map[string]fleet.Operation{}
+	f.W.Operations = map[string]fleet.Operation{}
 	f.Plan()
 	for _, op := range open {
 		op.Groups, op.Since = []string{"main"}, f.W.Now
-		f.W.Requests[op.ID] = op
+		f.W.Operations[op.ID] = op
 	}
 	return f
 }
@@ -32,12 +32,12 @@ func advance(t *testing.T, f *operationtest.Fleet, id string) string {
 	for range 20 {
 		s, due := f.Next(operation.Options{ID: func() string { return "own" }})
 		if !due {
-			_, progress, _ := strings.Cut(kinds.All().DescribeProgress(f.W.Requests[id]), ": ")
+			_, progress, _ := strings.Cut(kinds.All().DescribeProgress(f.W.Operations[id]), ": ")
 			return progress
 		}
 		f.Take(s)
 	}
-	t.Fatalf("the operations do not come to rest: %+v", f.W.Requests)
+	t.Fatalf("the operations do not come to rest: %+v", f.W.Operations)
 	return ""
 }
 
@@ -78,7 +78,7 @@ func TestSwitchPassesOtherOperations(t *testing.T) {
 					f.Take(s)
 				}
 				removes := kind.Name == fleet.OperationRemove || kind.Name == fleet.OperationRemake
-				if got := f.W.Requests[op.ID]; operation.Begun(got) == removes || removes && !strings.Contains(got.Outcome, "is removing the group") {
+				if got := f.W.Operations[op.ID]; operation.Begun(got) == removes || removes && !strings.Contains(got.Outcome, "is removing the group") {
 					t.Errorf("with a %s %s: %s", state, kind.Name, all.DescribeProgress(got))
 				}
 			}
@@ -143,7 +143,7 @@ func TestLostSwitchContinues(t *testing.T) {
 		}
 		advance(t, f, "own")
 		f.W.Now = f.W.Now.Add(time.Minute)
-		if got := advance(t, f, "own"); !strings.HasPrefix(got, tc.want) || tc.want == "" && len(f.W.Requests) > 0 {
+		if got := advance(t, f, "own"); !strings.HasPrefix(got, tc.want) || tc.want == "" && len(f.W.Operations) > 0 {
 			t.Errorf("%s: %s\nwant %s", name, got, tc.want)
 		}
 	}

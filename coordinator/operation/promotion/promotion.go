@@ -24,7 +24,7 @@ func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationSite, Next: next, Own: resumeLost, Inherits: true, KeepsSpec: true,
 		Phases: []fleet.OperationPhase{phase(fleet.SiteClaiming), phase(fleet.SiteChoosing), phase(fleet.SiteStarting), phase(fleet.SiteDemoting)},
-		Words: func(op fleet.Operation) string {
+		Describe: func(op fleet.Operation) string {
 			what := map[fleet.SiteState]string{fleet.SiteClaiming: "site promotion of ", fleet.SiteDemoting: "site demotion of "}[op.Site.To.State]
 			return cmp.Or(what, "site switch of ") + strings.Join(op.Groups, ", ")
 		},

@@ -38,7 +38,7 @@ func TestPromotion(t *testing.T) {
 			}
 		}
 		other edit = func(state *fleet.State, _ *fleet.Operation) {
-			state.Requests["00"] = fleet.Operation{ID: "00", Kind: fleet.OperationSettings, Groups: []string{"main"}, Phase: fleet.OperationRunning, Paused: "x", Waits: "paused by x"}
+			state.Operations["00"] = fleet.Operation{ID: "00", Kind: fleet.OperationSettings, Groups: []string{"main"}, Phase: fleet.OperationRunning, Paused: "x", Waits: "paused by x"}
 		}
 	)
 	for name, tc := range map[string]struct {
@@ -77,11 +77,11 @@ func TestPromotion(t *testing.T) {
 			op.Phase = fleet.OperationPhase(tc.state)
 		}
 		op.Site = fleet.SiteOperation{From: stands(tc.state), To: stands(fleet.SiteClaiming), Least: fleet.SiteData{ReplID: "a", Offset: 8}}
-		state.Requests = map[string]fleet.Operation{}
+		state.Operations = map[string]fleet.Operation{}
 		for _, e := range tc.edits {
 			e(&state, &op)
 		}
-		state.Requests[op.ID] = op
+		state.Operations[op.ID] = op
 		s, due := kinds.All().Next(state, operation.Options{})
 		if !due {
 			t.Errorf("%s: no step", name)
@@ -91,7 +91,7 @@ func TestPromotion(t *testing.T) {
 		for _, g := range s.Groups {
 			to = g.Site
 		}
-		_, words, _ := strings.Cut(kinds.All().DescribeProgress(s.Requests[0]), ": ")
+		_, words, _ := strings.Cut(kinds.All().DescribeProgress(s.Operations[0]), ": ")
 		if got := fmt.Sprintf("%s %s: %s", to.State, to.First, words); !strings.HasPrefix(got, tc.want) {
 			t.Errorf("%s: %s\nwant %s", name, got, tc.want)
 		}

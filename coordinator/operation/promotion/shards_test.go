@@ -43,9 +43,9 @@ func TestEveryShardCounts(t *testing.T) {
 				}
 			}
 		}
-		state.Requests = map[string]fleet.Operation{op.ID: op}
+		state.Operations = map[string]fleet.Operation{op.ID: op}
 		s, _ := kinds.All().Next(state, operation.Options{})
-		got := s.Requests[0].Waits
+		got := s.Operations[0].Waits
 		for _, g := range s.Groups {
 			got = string(g.Site.State) + " " + g.Site.First
 		}

@@ -27,7 +27,7 @@ func TestRemovalDuringAdoption(t *testing.T) {
 		op := asked(f, fleet.OperationAdopt)
 		op.Phase = fleet.OperationRunning
 		tc.edit(&op)
-		f.W.Requests[op.ID] = op
+		f.W.Operations[op.ID] = op
 		if got := removal.RemoveGroup(f.W, assesstest.Group).Refused; !slices.Equal(got, tc.refused) {
 			t.Errorf("%s: refused with %q, want %q", name, got, tc.refused)
 		}

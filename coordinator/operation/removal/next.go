@@ -25,9 +25,9 @@ func Kinds() []operation.Kind {
 	kind := operation.Kind{Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next, Brief: true, Limit: stopTimeout}
 	remove, remake := kind, kind
 	remove.Name = fleet.OperationRemove
-	remove.Words = func(op fleet.Operation) string { return "removal of group " + strings.Join(op.Groups, ", ") }
+	remove.Describe = func(op fleet.Operation) string { return "removal of group " + strings.Join(op.Groups, ", ") }
 	remake.Name = fleet.OperationRemake
-	remake.Words = func(op fleet.Operation) string {
+	remake.Describe = func(op fleet.Operation) string {
 		return "teardown of group " + strings.Join(op.Groups, ", ") + ", which never served"
 	}
 	return []operation.Kind{remove, remake}

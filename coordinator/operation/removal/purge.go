@@ -14,7 +14,7 @@ func Purge() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationPurge, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: purge, Brief: true, KeepsSpec: true,
 		Limit: fleet.PurgeTimeout, Patience: fleet.PurgeTimeout,
-		Words: func(op fleet.Operation) string {
+		Describe: func(op fleet.Operation) string {
 			return "purge of group " + strings.Join(op.Groups, ", ")
 		},
 	}

@@ -32,7 +32,7 @@ func TestPurge(t *testing.T) {
 			r.Report.Instances = append(r.Report.Instances, fleet.InstanceReport{Group: "old", Dataset: &fleet.Dataset{Present: tc.left}})
 		})
 		s, _ := removal.Purge().Next(state, fleet.Operation{Phase: tc.phase, Groups: []string{tc.group}}, operation.Options{Late: tc.late})
-		op := s.Requests[0]
+		op := s.Operations[0]
 		got := string(op.Phase) + " " + op.Waits + op.Outcome
 		if op.Refused {
 			got = strings.Replace(got, "done", "refused", 1)

@@ -62,7 +62,7 @@ func TestWhatARemovalStops(t *testing.T) {
 			})
 		}, group: "new", warns: "existing data is kept in the directories redis-new-7000 on n2"},
 		"unknown group":                      {edit: func(*operationtest.Fleet) {}, group: "new", refused: `the fleet has no group "new"; it has ["main"]`},
-		"it is removed now":                  {edit: func(f *operationtest.Fleet) { f.W.Requests["r0"] = asked(f, fleet.OperationRemove) }, stops: all, refused: "operation r0 is already removing it"},
+		"it is removed now":                  {edit: func(f *operationtest.Fleet) { f.W.Operations["r0"] = asked(f, fleet.OperationRemove) }, stops: all, refused: "operation r0 is already removing it"},
 		"another group shares its nodes":     {edit: func(f *operationtest.Fleet) { f.Besides(neighbour()) }, stops: all},
 		"a former group of the name is left": {edit: func(f *operationtest.Fleet) { f.Besides(former()) }, stops: all},
 		"a node left it": {edit: func(f *operationtest.Fleet) {
@@ -142,7 +142,7 @@ func TestARemovalBegins(t *testing.T) {
 	}
 	other := func(id string, kind fleet.OperationKind, phase fleet.OperationPhase, groups ...string) func(f *operationtest.Fleet) {
 		return func(f *operationtest.Fleet) {
-			f.W.Requests[id] = fleet.Operation{Format: 1, ID: id, Kind: kind, Node: "n3", Groups: groups, Phase: phase}
+			f.W.Operations[id] = fleet.Operation{Format: 1, ID: id, Kind: kind, Node: "n3", Groups: groups, Phase: phase}
 		}
 	}
 	for name, tc := range map[string]struct {
@@ -167,13 +167,13 @@ func TestARemovalBegins(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := operationtest.New(t, fleet.Sentinel, 3)
-			f.W.Requests["r0"] = asked(f, tc.kind)
+			f.W.Operations["r0"] = asked(f, tc.kind)
 			tc.edit(f)
 			s, due := f.Next(operation.Options{})
-			if !due || len(s.Requests) != 1 || s.Requests[0].ID != "r0" || !slices.Equal(s.Requests[0].Groups, []string{assesstest.Group}) || len(s.Remove) > 0 {
+			if !due || len(s.Operations) != 1 || s.Operations[0].ID != "r0" || !slices.Equal(s.Operations[0].Groups, []string{assesstest.Group}) || len(s.Remove) > 0 {
 				t.Fatalf("the step is %+v", s)
 			}
-			op := s.Requests[0]
+			op := s.Operations[0]
 			switch {
 			case tc.waits != "":
 				if op.Phase != fleet.OperationPending || op.Waits != tc.waits {
@@ -206,10 +206,10 @@ func TestWhatTheFirstReleaseCannotCarryOut(t *testing.T) {
 		if kind == fleet.OperationRemake {
 			assesstest.EditGroup(f.W, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting })
 		}
-		f.W.Requests["r0"] = asked(f, kind)
+		f.W.Operations["r0"] = asked(f, kind)
 		s, _ := f.Next(operation.Options{})
-		if len(s.Requests) != 1 || slices.Contains(known, s.Requests[0].Phase) {
-			t.Errorf("%s begins with %+v", kind, s.Requests)
+		if len(s.Operations) != 1 || slices.Contains(known, s.Operations[0].Phase) {
+			t.Errorf("%s begins with %+v", kind, s.Operations)
 		}
 	}
 }
@@ -219,9 +219,9 @@ func TestWhatTheFirstReleaseCannotCarryOut(t *testing.T) {
 func TestOnlyWhatNeverServedIsRecreated(t *testing.T) {
 	f := operationtest.New(t, fleet.Sentinel, 3)
 	f.W.Groups["other"] = fleet.Group{Format: fleet.Format, ID: "x", Name: "other", Phase: fleet.PhaseStarting}
-	f.W.Requests["r0"] = operation.New("r0", "test", f.Now, fleet.OperationRemake, []string{assesstest.Group, "other"})
+	f.W.Operations["r0"] = operation.New("r0", "test", f.Now, fleet.OperationRemake, []string{assesstest.Group, "other"})
 	s, _ := f.Next(operation.Options{})
-	if len(s.Requests) != 1 || s.Requests[0].Refused || !slices.Equal(s.Requests[0].Groups, []string{"other"}) || len(s.Events) != 2 {
+	if len(s.Operations) != 1 || s.Operations[0].Refused || !slices.Equal(s.Operations[0].Groups, []string{"other"}) || len(s.Events) != 2 {
 		t.Errorf("the step is %+v", s)
 	}
 }
@@ -268,17 +268,17 @@ func TestARemovalEnds(t *testing.T) {
 			f := operationtest.New(t, fleet.Sentinel, 3)
 			op := asked(f, fleet.OperationRemove)
 			op.Phase = fleet.OperationRunning
-			f.W.Requests["r0"] = op
+			f.W.Operations["r0"] = op
 			for range 3 { // the master goes last
 				f.Plan()
 				f.Report()
 			}
 			tc.edit(f)
 			s, due := f.Next(operation.Options{})
-			if !due || len(s.Requests) != 1 {
+			if !due || len(s.Operations) != 1 {
 				t.Fatalf("the step is %+v", s)
 			}
-			op = s.Requests[0]
+			op = s.Operations[0]
 			if tc.waits != "" {
 				if op.Phase != fleet.OperationRunning || op.Waits != tc.waits || len(s.Remove) > 0 {
 					t.Errorf("the step is %+v", s)
@@ -300,7 +300,7 @@ func TestARemovalHaltsIfAnInstanceDoesNotStop(t *testing.T) {
 	f := operationtest.New(t, fleet.Sentinel, 3)
 	op := asked(f, fleet.OperationRemove)
 	op.Phase = fleet.OperationRunning
-	f.W.Requests["r0"] = op
+	f.W.Operations["r0"] = op
 	f.Plan()
 	f.Report()
 	// An instance of an earlier group of that name still runs on n1. It must not halt this removal.
@@ -322,8 +322,8 @@ func TestARemovalHaltsIfAnInstanceDoesNotStop(t *testing.T) {
 		{true, 10 * time.Minute, "halted: redis-main-6379 on n2 has not stopped within 10m0s (the disk is full). Stop it there"},
 	} {
 		s, _ := removal.Kinds()[0].Next(f.W, op, operation.Options{Late: tc.late, Known: func(string) time.Duration { return tc.known }})
-		if !strings.HasPrefix(s.Requests[0].Waits, tc.want) {
-			t.Errorf("%+v: %s", tc, s.Requests[0].Waits)
+		if !strings.HasPrefix(s.Operations[0].Waits, tc.want) {
+			t.Errorf("%+v: %s", tc, s.Operations[0].Waits)
 		}
 	}
 }

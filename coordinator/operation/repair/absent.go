@@ -55,7 +55,7 @@ func (f finder) absentOwner(id string, slots fleet.Slots) Finding {
 	successors := f.successors(id)
 	// A replica promoted before it learned of these slots still has their keys.
 	if next, _ := f.masterOf(id); len(successors) == 0 && len(f.Holds[next.ID].Common(slots)) > 0 {
-		out.Mend = "the slots were assigned to " + f.name(next.ID) + ", which has replaced it and has their keys"
+		out.Repair = "the slots were assigned to " + f.name(next.ID) + ", which has replaced it and has their keys"
 		out.Acts = []Act{{Deed: Assign, Slots: slots, To: next.ID}}
 		return out
 	}
@@ -106,11 +106,11 @@ func (f finder) promote(out Finding, master string, slots fleet.Slots, successor
 		}
 		if id == f.choice.Elect && f.mayStand(id, slots.Without(expected.Slots)) {
 			out.Ways, out.Acts = nil, []Act{{Deed: Elect, To: id}}
-			out.Mend = f.name(id) + " was elected after promote_after, without any writes that only " + f.name(master) + " has"
+			out.Repair = f.name(id) + " was elected after promote_after, without any writes that only " + f.name(master) + " has"
 			return out
 		}
 		if slices.Contains(f.choice.Promote, id) {
-			out.Ways, out.Mend = nil, f.name(id)+" was promoted without an election"
+			out.Ways, out.Repair = nil, f.name(id)+" was promoted without an election"
 			out.Acts = []Act{{Deed: Promote, Slots: slots.Without(expected.Slots), To: id}}
 			return out
 		}
@@ -148,7 +148,7 @@ func (f finder) nonMembers() (found []Finding) {
 		messages = append(messages, n.ID)
 		out := Finding{What: fmt.Sprintf("%s at %s is reachable but is not a member of this cluster", f.name(n.ID), n.Addr)}
 		if slices.Contains(f.choice.Forget, n.ID) {
-			out.Mend, out.Acts = "removed it from all node tables", []Act{{Deed: Retire, From: n.ID}}
+			out.Repair, out.Acts = "removed it from all node tables", []Act{{Deed: Retire, From: n.ID}}
 		} else {
 			out.Ways = []LossyFix{{"--forget " + f.name(n.ID), "no served keys; the instance keeps running but is no longer advertised to clients"}}
 		}

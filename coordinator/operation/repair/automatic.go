@@ -55,7 +55,7 @@ func startAutomatic(state fleet.State, o operation.Options) (operation.Step, boo
 		op.Cluster, allowed = nextAttempt(state, g.Name, slots)
 		if allowed {
 			op.ID = o.ID()
-			return operation.Step{Requests: []fleet.Operation{op}}, true
+			return operation.Step{Operations: []fleet.Operation{op}}, true
 		}
 	}
 	return operation.Step{}, false
@@ -75,7 +75,7 @@ func startPromotion(state fleet.State, op fleet.Operation, o operation.Options) 
 		p.Replica.Name(), p.Shard, group, p.Master.Name())
 	why := fmt.Sprintf("this discards %s; no record shows that the master outlived the replica, and its files are kept if it returns",
 		p.Discards)
-	return operation.Step{Requests: []fleet.Operation{op}, Events: []fleet.Event{operation.Event(state, group, op, what, why)}}, true
+	return operation.Step{Operations: []fleet.Operation{op}, Events: []fleet.Event{operation.Event(state, group, op, what, why)}}, true
 }
 
 // promotionIsOff reports whether op is an election that is no longer due, as when the master has returned meanwhile.
@@ -124,7 +124,7 @@ func faultFingerprint(g health.Group, unchecked bool) (slots faultySlots, sign s
 // also make the removal of that shard fail.
 func uncheckedMove(state fleet.State, group string) bool {
 	var failed, repaired time.Time
-	for _, op := range state.Requests {
+	for _, op := range state.Operations {
 		stopped := op.Halted || op.Cluster.Failures > 0 && (op.Paused != "" || op.Refused)
 		cannotPart := op.Phase == fleet.OperationRemoving && op.Cluster.Failures > 0
 		switch {
@@ -151,7 +151,7 @@ type faultySlots struct{ unowned, open fleet.Slots }
 func nextAttempt(state fleet.State, group string, slots faultySlots) (next fleet.ClusterOperation, allowed bool) {
 	next.Fault = slots.unowned.Brief() + "/" + slots.open.Brief()
 	var last fleet.Operation
-	for _, op := range state.Requests {
+	for _, op := range state.Operations {
 		switch {
 		case !slices.Contains(op.Groups, group):
 		case op.Halted && op.Cluster.Timeouts > 0 && len(slots.unowned) == 0 && len(slots.open) > 0:
@@ -172,14 +172,14 @@ func nextAttempt(state fleet.State, group string, slots faultySlots) (next fleet
 func backoffElapsed(state fleet.State, group string) bool {
 	var until time.Time
 	failures := 0
-	for _, id := range slices.Sorted(maps.Keys(state.Requests)) {
-		op := state.Requests[id]
+	for _, id := range slices.Sorted(maps.Keys(state.Operations)) {
+		op := state.Operations[id]
 		switch {
 		case op.Kind != fleet.OperationRepair || !slices.Contains(op.Groups, group):
 			continue
 		case op.Phase != fleet.OperationDone:
 			return false
-		case !op.Refused && len(ResultOf(op).Mended) > 0:
+		case !op.Refused && len(ResultOf(op).Repaired) > 0:
 			failures = 0
 		case op.ByCode() == fleet.CodeAutoRepair:
 			failures++

@@ -32,10 +32,10 @@ type Copy struct{ Keys, Offset int64 }
 // neither, it clears only with time or when a node returns.
 type Finding struct {
 	What string `json:"what"`
-	// Mend describes the repair. Acts implements it. What describes the problem. Ways lists the operator's options.
-	Mend string     `json:"mend,omitempty"`
-	Ways []LossyFix `json:"ways,omitempty"`
-	Acts []Act      `json:"-"`
+	// Repair describes the repair. Acts implements it. What describes the problem. Ways lists the operator's options.
+	Repair string     `json:"mend,omitempty"`
+	Ways   []LossyFix `json:"ways,omitempty"`
+	Acts   []Act      `json:"-"`
 }
 
 // LossyFix is a fix that can lose data.
@@ -192,9 +192,9 @@ func (f finder) split() []Finding {
 				from, to = to, from
 			}
 			return []Finding{{
-				What: fmt.Sprintf("shard %d has a second master, %s, with slots %s", shard.Number, f.name(from.ID), from.Slots.Brief()),
-				Mend: "the slots were moved to " + f.name(to.ID),
-				Acts: []Act{{Move, from.Slots, from.ID, to.ID}},
+				What:   fmt.Sprintf("shard %d has a second master, %s, with slots %s", shard.Number, f.name(from.ID), from.Slots.Brief()),
+				Repair: "the slots were moved to " + f.name(to.ID),
+				Acts:   []Act{{Move, from.Slots, from.ID, to.ID}},
 			}}
 		}
 	}

@@ -243,7 +243,7 @@ func TestFind(t *testing.T) {
 		c.make(fx)
 		fmt.Fprintln(&got, "#", c.name)
 		for _, f := range Find(fx.Seen, fx.choice) {
-			fmt.Fprintln(&got, strings.TrimSpace(f.What+" | "+f.Mend))
+			fmt.Fprintln(&got, strings.TrimSpace(f.What+" | "+f.Repair))
 			for _, fix := range f.Ways {
 				fmt.Fprintf(&got, "  %s loses %s\n", fix.Flag, fix.Loses)
 			}

@@ -76,7 +76,7 @@ func (f finder) moduleKeys() (found []Finding) {
 }
 
 func (f finder) closed(id string, slots fleet.Slots) Finding {
-	return Finding{What: fmt.Sprintf("slots %s are open only on %s", slots.Brief(), f.name(id)), Mend: "closed the slots", Acts: []Act{{Deed: Close, Slots: slots, From: id}}}
+	return Finding{What: fmt.Sprintf("slots %s are open only on %s", slots.Brief(), f.name(id)), Repair: "closed the slots", Acts: []Act{{Deed: Close, Slots: slots, From: id}}}
 }
 
 // migrating returns the findings for slots that their owner marks as migrating. A migration is
@@ -98,7 +98,7 @@ func (f finder) migrating(owner nodesconf.Node, to string, slots fleet.Slots) (f
 	}
 	if len(begun) > 0 {
 		found = append(found, Finding{What: fmt.Sprintf("migration of slots %s from %s to %s was interrupted", begun.Brief(), f.name(owner.ID), f.name(target.ID)),
-			Mend: "completed the migration", Acts: []Act{{Move, begun, owner.ID, target.ID}}})
+			Repair: "completed the migration", Acts: []Act{{Move, begun, owner.ID, target.ID}}})
 	}
 	if stale := slots.Without(begun); len(stale) > 0 {
 		found = append(found, f.closed(owner.ID, stale))

@@ -36,7 +36,7 @@ func (f finder) contested() []Finding {
 // choice; counts is the master whose copies a Move keeps.
 func (f finder) merge(what string, slots fleet.Slots, from, to, counts string) (found []Finding) {
 	if safe := slots.Without(f.Twice); len(safe) > 0 {
-		found = append(found, Finding{What: what + " slots " + safe.Brief(), Mend: "moved the keys to " + f.name(to), Acts: []Act{{Move, safe, from, to}}})
+		found = append(found, Finding{What: what + " slots " + safe.Brief(), Repair: "moved the keys to " + f.name(to), Acts: []Act{{Move, safe, from, to}}})
 	}
 	twice := slots.Common(f.Twice)
 	if len(twice) == 0 {
@@ -54,7 +54,7 @@ func (f finder) merge(what string, slots fleet.Slots, from, to, counts string) (
 			out.Acts = []Act{{Drop, twice, other, kept}}
 		}
 		out.Ways = nil
-		out.Mend = "kept the values from " + f.name(kept) + " and stored them on " + f.name(to)
+		out.Repair = "kept the values from " + f.name(kept) + " and stored them on " + f.name(to)
 		out.Acts = append(out.Acts, Act{Move, twice, from, to})
 		break
 	}
@@ -115,7 +115,7 @@ func (f finder) assign(out Finding, slots fleet.Slots) Finding {
 			out.Acts = append(out.Acts, Act{Deed: Assign, Slots: gets[m.ID], To: m.ID})
 		}
 	}
-	out.Mend = "assigned the slots to " + health.List(names)
+	out.Repair = "assigned the slots to " + health.List(names)
 	return out
 }
 
@@ -131,7 +131,7 @@ func (f finder) disagreed() (found []Finding) {
 		}
 		if slices.Sort(names); len(names) > 0 {
 			found = append(found, Finding{What: fmt.Sprintf("%s owns slots %s, but the slot map differs on %s", f.name(m.ID), slots.Brief(), health.List(names)),
-				Mend: "updated the slot maps", Acts: []Act{{Deed: Assign, Slots: slots, To: m.ID}}})
+				Repair: "updated the slot maps", Acts: []Act{{Deed: Assign, Slots: slots, To: m.ID}}})
 		}
 	}
 	return found

@@ -19,15 +19,15 @@ func TestPromotionSteps(t *testing.T) {
 	}
 	state, _, replica := at.ColdStart(time.Minute)
 	s, due := kinds.Next(state, o)
-	if !due || s.Requests[0].Cluster.Choice.Elect != replica.ID || !strings.Contains(s.Events[0].Why, "discards any writes that only n1 has") {
+	if !due || s.Operations[0].Cluster.Choice.Elect != replica.ID || !strings.Contains(s.Events[0].Why, "discards any writes that only n1 has") {
 		t.Fatalf("%+v", s)
 	}
-	state.Requests["new"] = s.Requests[0]
+	state.Operations["new"] = s.Operations[0]
 	if s, _ = kinds.Next(state, o); s.Job == nil {
 		t.Fatalf("no job starts: %+v", s)
 	}
-	state.Requests["new"], at.At(state, replica).Wait = s.Requests[0], nil
-	if s, _ = kinds.Next(state, o); s.Job != nil || s.Requests[0].Phase != fleet.OperationDone {
+	state.Operations["new"], at.At(state, replica).Wait = s.Operations[0], nil
+	if s, _ = kinds.Next(state, o); s.Job != nil || s.Operations[0].Phase != fleet.OperationDone {
 		t.Errorf("a new leader continues although the master has returned: %+v", s)
 	}
 }

@@ -23,7 +23,7 @@ const queueTimeout = 2 * time.Minute
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationRepair, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next, Own: startAutomatic, Brief: true, KeepsSpec: true, Patience: queueTimeout,
-		Words: func(op fleet.Operation) string { return "repair of cluster " + strings.Join(op.Groups, ", ") },
+		Describe: func(op fleet.Operation) string { return "repair of cluster " + strings.Join(op.Groups, ", ") },
 	}
 }
 
@@ -36,8 +36,8 @@ func New(id, by string, now time.Time, group string, choice fleet.RepairChoice) 
 
 // Result is the outcome of a repair job and its operation.
 type Result struct {
-	Mended []Finding `json:"mended"`
-	Left   []Finding `json:"left"`
+	Repaired []Finding `json:"mended"`
+	Left     []Finding `json:"left"`
 	// Retire lists the node IDs that all instances must forget.
 	Retire []string `json:"retire,omitempty"`
 	// Error is why the repair stopped early. Code classifies it.
@@ -67,7 +67,7 @@ func next(state fleet.State, op fleet.Operation, o operation.Options) (operation
 		return operation.Finish(state, op, false, "the promotion is no longer due; see redfleet status "+rec.Name)
 	}
 	s, due := operation.Advance(state, op, fleet.OperationRunning, "")
-	s.Job = &operation.Job{For: s.Requests[0], Task: operation.TaskRepair}
+	s.Job = &operation.Job{For: s.Operations[0], Task: operation.TaskRepair}
 	return s, due
 }
 
@@ -80,9 +80,9 @@ func finish(state fleet.State, op fleet.Operation, rec fleet.Group, done operati
 	op.Cluster.Round++
 	var messages []string
 	var events []fleet.Event
-	for _, f := range result.Mended {
-		messages = append(messages, f.What+": "+f.Mend)
-		events = append(events, operation.Event(state, rec.Name, op, "repaired: "+f.What+": "+f.Mend, "requested by "+op.By+": operation "+op.ID))
+	for _, f := range result.Repaired {
+		messages = append(messages, f.What+": "+f.Repair)
+		events = append(events, operation.Event(state, rec.Name, op, "repaired: "+f.What+": "+f.Repair, "requested by "+op.By+": operation "+op.ID))
 	}
 	for _, f := range result.Left {
 		messages = append(messages, "not repaired: "+f.What)

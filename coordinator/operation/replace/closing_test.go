@@ -25,7 +25,7 @@ func openGroup(t *testing.T) *fixture {
 	f.W.Groups[at.Group].Members.Monitor = &monitor
 	f.W.Spec.Spec.Groups[0].Sentinel.Open = true
 	f.run(2)
-	f.Told = nil
+	f.Events = nil
 	return f
 }
 

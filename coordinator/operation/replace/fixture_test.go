@@ -62,7 +62,7 @@ func (f *fixture) apply(groups ...fleet.GroupSpec) string {
 		op.Groups = append(op.Groups, g.Name)
 		rec.Spec.Groups[slices.IndexFunc(rec.Spec.Groups, func(was fleet.GroupSpec) bool { return was.Name == g.Name })] = g
 	}
-	f.W.Requests[op.ID], f.W.Spec = operation.Upon(*f.W.Spec, rec, op), &rec
+	f.W.Operations[op.ID], f.W.Spec = operation.Upon(*f.W.Spec, rec, op), &rec
 	return op.ID
 }
 
@@ -77,20 +77,20 @@ func (f *fixture) another(name string) func(*fleet.GroupSpec) {
 	}
 }
 
-func (f *fixture) id() string { return fmt.Sprintf("r%02d", len(f.W.Requests)) }
+func (f *fixture) id() string { return fmt.Sprintf("r%02d", len(f.W.Operations)) }
 
 func (f *fixture) is() fleet.GroupSpec { return plan.DeployedSpecs(f.W)[at.Group] }
 
 // step applies and returns the next step.
 func (f *fixture) step() operation.Step {
 	s, _ := f.Next(operation.Options{ID: f.id, Gap: time.Second, Known: func(string) time.Duration { return time.Second }, Job: func(op fleet.Operation) (*operation.Done, bool) {
-		if request := f.W.Requests[op.ID]; operation.Begun(request) {
+		if request := f.W.Operations[op.ID]; operation.Begun(request) {
 			return f.move(), false
 		}
 		return nil, false
 	}})
 	f.Take(s)
-	f.Told = append(f.Told, s.Events...)
+	f.Events = append(f.Events, s.Events...)
 	return s
 }
 
@@ -117,7 +117,7 @@ func (f *fixture) until(what string, ok func() bool) {
 	f.t.Helper()
 	for i := 0; !ok(); i++ {
 		if f.run(1); i == 80 {
-			f.t.Fatalf("%s: it does not come to that: %s\n%s", what, kinds.All().DescribeProgress(f.W.Requests["r00"]), f.trace())
+			f.t.Fatalf("%s: it does not come to that: %s\n%s", what, kinds.All().DescribeProgress(f.W.Operations["r00"]), f.trace())
 		}
 	}
 }
@@ -125,10 +125,10 @@ func (f *fixture) until(what string, ok func() bool) {
 // waits runs until the operation waits for why, and checks that it stays blocked.
 func (f *fixture) waits(id, why string) {
 	f.t.Helper()
-	f.until(why, func() bool { return strings.HasSuffix(f.W.Requests[id].Waits, why) })
-	reported := len(f.Told)
-	if f.run(2); len(f.Told) > reported || !strings.HasSuffix(f.W.Requests[id].Waits, why) {
-		f.t.Fatalf("it went on after %q: %+v\n%s", why, f.W.Requests[id], f.trace())
+	f.until(why, func() bool { return strings.HasSuffix(f.W.Operations[id].Waits, why) })
+	reported := len(f.Events)
+	if f.run(2); len(f.Events) > reported || !strings.HasSuffix(f.W.Operations[id].Waits, why) {
+		f.t.Fatalf("it went on after %q: %+v\n%s", why, f.W.Operations[id], f.trace())
 	}
 }
 
@@ -144,7 +144,7 @@ func (f *fixture) becomes(want fleet.GroupSpec) {
 // trace returns the events, one per line.
 func (f *fixture) trace() string {
 	var b strings.Builder
-	for _, e := range f.Told {
+	for _, e := range f.Events {
 		b.WriteString(strings.TrimPrefix(e.What, "group main: ") + "\n")
 	}
 	return b.String()

@@ -26,7 +26,7 @@ func forgetting(t *testing.T) *operationtest.Fleet {
 	f.Join("n4")
 	f.Pass()
 	f.Ask("n3", "n4")
-	f.Until("forgetting", 20, func() bool { return f.W.Requests["r0"].Phase == fleet.OperationForgetting })
+	f.Until("forgetting", 20, func() bool { return f.W.Operations["r0"].Phase == fleet.OperationForgetting })
 	return f
 }
 
@@ -37,7 +37,7 @@ func TestATokenIsCarriedOutBeforeTheNext(t *testing.T) {
 	n2 := assesstest.SentinelOn(f.W, "n2").Sentinel
 	n2.Tilt = true
 	s, ok := f.Next(knownFor(time.Hour))
-	if !ok || len(s.Groups) > 0 || len(s.Requests) != 1 {
+	if !ok || len(s.Groups) > 0 || len(s.Operations) != 1 {
 		t.Errorf("a new wait is not noted: %v %+v", ok, s)
 	}
 	n2.Tilt = false
@@ -117,7 +117,7 @@ func TestWhichWaitIsReported(t *testing.T) {
 			f := forgetting(t)
 			tc.edit(assesstest.SentinelOn(f.W, "n1").Sentinel, assesstest.SentinelOn(f.W, "n2").Sentinel)
 			s, _ := f.Next(knownFor(time.Hour))
-			if len(s.Groups) > 0 || !strings.Contains(s.Requests[0].Waits, tc.want) {
+			if len(s.Groups) > 0 || !strings.Contains(s.Operations[0].Waits, tc.want) {
 				t.Errorf("the step is %+v", s)
 			}
 		})
@@ -152,7 +152,7 @@ func TestOneNameTwoMachines(t *testing.T) {
 		t.Fatalf("the plan is %+v", p)
 	}
 	s, ok := f.Next(knownFor(time.Hour))
-	if !ok || len(s.Groups) > 0 || len(s.Requests) != 1 || s.Requests[0].Phase != fleet.OperationLeaving {
+	if !ok || len(s.Groups) > 0 || len(s.Operations) != 1 || s.Operations[0].Phase != fleet.OperationLeaving {
 		t.Errorf("the step is %+v", s)
 	}
 }
@@ -179,7 +179,7 @@ func TestLeavingWaitsForTheGoals(t *testing.T) {
 	s, _ := f.Next(knownFor(time.Hour))
 	f.Take(s)
 	s, _ = f.Next(knownFor(time.Hour))
-	if len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "for the goals of group "+assesstest.Group+" to be written") {
+	if len(s.Operations) != 1 || !strings.Contains(s.Operations[0].Waits, "for the goals of group "+assesstest.Group+" to be written") {
 		t.Errorf("the step is %+v", s)
 	}
 }
@@ -189,7 +189,7 @@ func TestLeavingWaitsForTheGoals(t *testing.T) {
 func TestALivingNodeIsWaitedFor(t *testing.T) {
 	f := operationtest.New(t, fleet.Sentinel, 3)
 	f.Ask("n3", "")
-	f.Until("leaving", 5, func() bool { return f.W.Requests["r0"].Phase == fleet.OperationLeaving })
+	f.Until("leaving", 5, func() bool { return f.W.Operations["r0"].Phase == fleet.OperationLeaving })
 	f.Plan()
 	f.Report()
 	assesstest.Edit(f.W, "n3", func(r *fleet.ReportRecord) {
@@ -198,7 +198,7 @@ func TestALivingNodeIsWaitedFor(t *testing.T) {
 		}
 	})
 	s, _ := f.Next(knownFor(time.Hour))
-	if len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "to stop on n3") {
+	if len(s.Operations) != 1 || !strings.Contains(s.Operations[0].Waits, "to stop on n3") {
 		t.Errorf("the step is %+v", s)
 	}
 }
@@ -207,13 +207,13 @@ func TestALivingNodeIsWaitedFor(t *testing.T) {
 // once the master stops listing it.
 func TestTheMastersListReports(t *testing.T) {
 	f := deadWithoutSentinels(t)
-	f.Until("leaving", 5, func() bool { return f.W.Requests["r0"].Phase == fleet.OperationLeaving })
+	f.Until("leaving", 5, func() bool { return f.W.Operations["r0"].Phase == fleet.OperationLeaving })
 	f.Plan()
 	f.Report()
 	m := assesstest.Redis(f.W, "n1").Redis
 	m.Replicas = append(m.Replicas, assesstest.Server("n3"))
 	s, _ := f.Next(knownFor(time.Hour))
-	if len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "it is still replicating from n1") {
+	if len(s.Operations) != 1 || !strings.Contains(s.Operations[0].Waits, "it is still replicating from n1") {
 		t.Errorf("the step is %+v", s)
 	}
 }
@@ -223,7 +223,7 @@ func TestTheMastersListReports(t *testing.T) {
 func TestSettling(t *testing.T) {
 	settling := func(t *testing.T) *operationtest.Fleet {
 		f := forgetting(t)
-		f.Until("settling", 200, func() bool { return f.W.Requests["r0"].Phase == fleet.OperationSettling })
+		f.Until("settling", 200, func() bool { return f.W.Operations["r0"].Phase == fleet.OperationSettling })
 		return f
 	}
 	t.Run("a ghost", func(t *testing.T) {
@@ -231,14 +231,14 @@ func TestSettling(t *testing.T) {
 		f.Known["n2"] = append(f.Known["n2"], "n3")
 		f.Report()
 		s, _ := f.Next(knownFor(time.Hour))
-		if len(s.Requests) != 1 || s.Requests[0].Phase != fleet.OperationForgetting {
+		if len(s.Operations) != 1 || s.Operations[0].Phase != fleet.OperationForgetting {
 			t.Errorf("the step is %+v", s)
 		}
 	})
 	t.Run("full", func(t *testing.T) {
 		f := settling(t)
 		assesstest.Redis(f.W, "n1").Redis.Full = &fleet.FullMemory{}
-		if s, _ := f.Next(knownFor(time.Hour)); len(s.Requests) != 1 || s.Requests[0].Phase != fleet.OperationDone {
+		if s, _ := f.Next(knownFor(time.Hour)); len(s.Operations) != 1 || s.Operations[0].Phase != fleet.OperationDone {
 			t.Errorf("the step is %+v", s)
 		}
 	})
@@ -246,11 +246,11 @@ func TestSettling(t *testing.T) {
 		f := settling(t)
 		assesstest.Redis(f.W, "n2").Redis.Link = "down"
 		s, _ := f.Next(knownFor(time.Hour))
-		if len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "to become healthy") {
+		if len(s.Operations) != 1 || !strings.Contains(s.Operations[0].Waits, "to become healthy") {
 			t.Errorf("the step is %+v", s)
 		}
 		f.W.Spec.Spec.Groups = nil
-		if s, _ = f.Next(knownFor(time.Hour)); len(s.Requests) != 1 || s.Requests[0].Phase != fleet.OperationDone {
+		if s, _ = f.Next(knownFor(time.Hour)); len(s.Operations) != 1 || s.Operations[0].Phase != fleet.OperationDone {
 			t.Errorf("without the group in the spec the step is %+v", s)
 		}
 	})
@@ -330,11 +330,11 @@ func TestOneThatIsBehindMayGo(t *testing.T) {
 func TestARequestThatWaitsHoldsUpNothing(t *testing.T) {
 	f := forgetting(t)
 	p := replace.Plan{Node: "n1", Groups: []replace.Change{{Before: fleet.GroupSpec{Name: assesstest.Group}}}}
-	f.W.Requests["r1"] = replace.New("r1", "test", f.Now, p)
+	f.W.Operations["r1"] = replace.New("r1", "test", f.Now, p)
 	spec := replace.NewSpec(*f.W.Spec, replace.Replace(f.W, "n1", ""))
 	f.W.Spec = &spec
 	s, ok := f.Next(knownFor(time.Hour))
-	if !ok || len(s.Groups) > 0 || len(s.Requests) != 1 || s.Requests[0].Node != "n1" || !strings.Contains(s.Requests[0].Waits, "until they are forgotten") {
+	if !ok || len(s.Groups) > 0 || len(s.Operations) != 1 || s.Operations[0].Node != "n1" || !strings.Contains(s.Operations[0].Waits, "until they are forgotten") {
 		t.Fatalf("the wait is not noted: %v %+v", ok, s)
 	}
 	f.Take(s)
@@ -403,11 +403,11 @@ func TestNobodyLeavesDuringAFailover(t *testing.T) {
 			f := operationtest.New(t, fleet.Sentinel, 3)
 			op := replace.New("r0", "test", f.Now, replace.Replace(f.W, "n3", ""))
 			spec := replace.NewSpec(*f.W.Spec, replace.Replace(f.W, "n3", ""))
-			f.W.Requests["r0"], f.W.Spec = op, &spec
+			f.W.Operations["r0"], f.W.Spec = op, &spec
 			assesstest.SentinelOn(f.W, tc.leads).Sentinel.MasterFlags = tc.flags
 			assesstest.Edit(f.W, "n3", func(r *fleet.ReportRecord) { r.Alive = tc.alive })
 			s, _ := f.Next(operation.Options{})
-			if len(s.Requests) != 1 || (len(s.Groups) > 0) != tc.begun || strings.Contains(s.Requests[0].Waits, "n2 is running a failover") == tc.begun {
+			if len(s.Operations) != 1 || (len(s.Groups) > 0) != tc.begun || strings.Contains(s.Operations[0].Waits, "n2 is running a failover") == tc.begun {
 				t.Errorf("the step is %+v", s)
 			}
 		})
@@ -420,14 +420,14 @@ func TestTheMasterMovesFirst(t *testing.T) {
 	first := operation.New("r1", "test", f.Now, fleet.OperationFailover, []string{assesstest.Group})
 	first.Node = "n1"
 	spec := replace.NewSpec(*f.W.Spec, p)
-	f.W.Requests["r0"], f.W.Requests["r1"], f.W.Spec = replace.New("r0", "test", f.Now, p), first, &spec
+	f.W.Operations["r0"], f.W.Operations["r1"], f.W.Spec = replace.New("r0", "test", f.Now, p), first, &spec
 	s, _ := f.Next(operation.Options{Job: func(fleet.Operation) (*operation.Done, bool) { return nil, false }})
-	if s.Job == nil || s.Job.For.Groups[0] != assesstest.Group || s.Job.For.Node != "n1" || s.Requests[0].ID != "r1" {
+	if s.Job == nil || s.Job.For.Groups[0] != assesstest.Group || s.Job.For.Node != "n1" || s.Operations[0].ID != "r1" {
 		t.Fatalf("the first step is %+v", s)
 	}
 	f.Take(s)
 	under := func(fleet.Operation) (*operation.Done, bool) { return &operation.Done{Running: true}, false }
-	if s, _ = f.Next(operation.Options{Job: under}); len(s.Requests) != 1 || s.Requests[0].Waits != "waiting for r1 (switchover of main from n1)" {
+	if s, _ = f.Next(operation.Options{Job: under}); len(s.Operations) != 1 || s.Operations[0].Waits != "waiting for r1 (switchover of main from n1)" {
 		t.Errorf("meanwhile the step is %+v", s)
 	}
 	f.Take(s)
@@ -435,7 +435,7 @@ func TestTheMasterMovesFirst(t *testing.T) {
 	f.Report()
 	s, _ = f.Next(operation.Options{Job: func(fleet.Operation) (*operation.Done, bool) { return &operation.Done{}, false }})
 	f.Take(s)
-	if s, _ = f.Next(operation.Options{}); len(s.Groups) != 1 || s.Requests[0].Phase != fleet.OperationLeaving {
+	if s, _ = f.Next(operation.Options{}); len(s.Groups) != 1 || s.Operations[0].Phase != fleet.OperationLeaving {
 		t.Errorf("after it the step is %+v", s)
 	}
 }

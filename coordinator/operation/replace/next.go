@@ -20,7 +20,7 @@ const ForgetGap = 30 * time.Second
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationReplace, Phases: []fleet.OperationPhase{fleet.OperationLeaving, fleet.OperationForgetting, fleet.OperationSettling},
-		Words: describe, Next: next, Inherits: true, Own: resetStalePeers, Undo: undo,
+		Describe: describe, Next: next, Inherits: true, Own: resetStalePeers, Undo: undo,
 	}
 }
 
@@ -66,8 +66,8 @@ func begin(state fleet.State, op fleet.Operation) (operation.Step, bool) {
 			continue // an earlier step emitted the event
 		}
 		if changed && len(s.Groups) == operation.AtOnce {
-			s.Requests = []fleet.Operation{op} // conflicts with a concurrent abort
-			return s, true                     // the next step handles the rest
+			s.Operations = []fleet.Operation{op} // conflicts with a concurrent abort
+			return s, true                       // the next step handles the rest
 		}
 		if changed {
 			s.Groups = append(s.Groups, next)
@@ -85,12 +85,12 @@ func begin(state fleet.State, op fleet.Operation) (operation.Step, bool) {
 		other.Waits = ""
 		other.Outcome = "the remaining work continues in operation " + op.ID
 		other.Halted = false
-		s.Requests = append(s.Requests, other)
+		s.Operations = append(s.Operations, other)
 	}
 	slices.Sort(groups)
 	op.Groups = slices.Compact(groups)
 	next, _ := operation.Advance(state, op, fleet.OperationLeaving, "")
-	s.Requests = append(s.Requests, next.Requests...)
+	s.Operations = append(s.Operations, next.Operations...)
 	return s, true
 }
 
@@ -224,7 +224,7 @@ func forgetting(state fleet.State, op fleet.Operation, o operation.Options) (ope
 	}
 	if len(s.Groups) > 0 {
 		op.Waits = waits
-		s.Requests = []fleet.Operation{op}
+		s.Operations = []fleet.Operation{op}
 		return s, true
 	}
 	if waits != "" {
@@ -239,7 +239,7 @@ func forgetting(state fleet.State, op fleet.Operation, o operation.Options) (ope
 		}
 	}
 	next, _ := operation.Advance(state, op, fleet.OperationSettling, "")
-	s.Requests = next.Requests
+	s.Operations = next.Operations
 	return s, true
 }
 

@@ -118,7 +118,7 @@ func (sh shape) requestSwitchover(from string) *decision {
 	case copies.Open:
 		ask := failover.For(sh.state, sh.op, sh.o.ID(), sh.rec.Name, from, assess.CheckDrift)
 		events := operation.Unproven(sh.state, sh.rec.Name, move, why)
-		return &decision{step: operation.Step{Requests: []fleet.Operation{ask}, Events: events}}
+		return &decision{step: operation.Step{Operations: []fleet.Operation{ask}, Events: events}}
 	case copies.Due:
 		return &decision{step: operation.Compare(r)}
 	case copies.Closed:

@@ -34,7 +34,7 @@ func TestANodeInManyGroups(t *testing.T) {
 		t.Errorf("the largest step has %d records, and one changes %d groups; 127 records fit alongside the check of the lease", f.Largest, f.Most)
 	}
 	reported := 0
-	for _, e := range f.Told {
+	for _, e := range f.Events {
 		if strings.HasPrefix(e.What, "replacement of n3 with n4") {
 			reported++
 		}
@@ -42,7 +42,7 @@ func TestANodeInManyGroups(t *testing.T) {
 	if reported != all {
 		t.Errorf("%d events tell of the change of %d groups", reported, all)
 	}
-	if got := len(f.W.Requests["r0"].Groups); got != all {
+	if got := len(f.W.Operations["r0"].Groups); got != all {
 		t.Errorf("the request was about %d groups, want %d", got, all)
 	}
 	for name, rec := range f.W.Groups {

@@ -76,7 +76,7 @@ func TestAReturningNodeHoldsTheOthersBack(t *testing.T) {
 	r := assesstest.SentinelOn(f.W, "n2").Sentinel
 	assesstest.Seen(r.Peers, assesstest.SentinelAddr("n3")).Flags = "sentinel"
 	s, _ := f.Next(operation.Options{Known: func(string) time.Duration { return time.Hour }})
-	if len(s.Groups) != 0 || len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "former member") {
+	if len(s.Groups) != 0 || len(s.Operations) != 1 || !strings.Contains(s.Operations[0].Waits, "former member") {
 		t.Errorf("the step is %+v", s)
 	}
 }
@@ -133,10 +133,10 @@ func TestWhatHoldsForgettingBack(t *testing.T) {
 			f.Join("n4")
 			f.Pass()
 			f.Ask("n3", "n4")
-			f.Until("forgetting", 20, func() bool { return f.W.Requests["r0"].Phase == fleet.OperationForgetting })
+			f.Until("forgetting", 20, func() bool { return f.W.Operations["r0"].Phase == fleet.OperationForgetting })
 			tc.edit(f)
 			s, _ := f.Next(operation.Options{Known: func(string) time.Duration { return time.Hour }})
-			waits := s.Requests[0].Waits
+			waits := s.Operations[0].Waits
 			if given := len(s.Groups) == 1; given != (tc.want == "") || !strings.Contains(waits, tc.want) {
 				t.Errorf("a token: %v, waits: %s", given, waits)
 			}
@@ -181,14 +181,14 @@ func TestATokenThatWasLost(t *testing.T) {
 func TestRemoveALiveNode(t *testing.T) {
 	f := operationtest.New(t, fleet.Sentinel, 5)
 	f.Ask("n4", "")
-	f.Until("leaving", 5, func() bool { return f.W.Requests["r0"].Phase == fleet.OperationLeaving })
+	f.Until("leaving", 5, func() bool { return f.W.Operations["r0"].Phase == fleet.OperationLeaving })
 	assesstest.Redis(f.W, "n4").State = fleet.Running
 	f.Plan()
 	for _, inst := range f.W.Goals["n4"].Instances {
 		rep := f.W.Reports["n4"].Report
 		rep.Instance(inst.ID).Retired = false
 	}
-	if s, _ := f.Next(operation.Options{}); len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "to stop on n4") {
+	if s, _ := f.Next(operation.Options{}); len(s.Operations) != 1 || !strings.Contains(s.Operations[0].Waits, "to stop on n4") {
 		t.Errorf("while it runs the step is %+v", s)
 	}
 	f.Until("removed", 400, f.Done)
@@ -215,9 +215,9 @@ func TestRemovalInAnotherGroupStaysPaused(t *testing.T) {
 	f := operationtest.New(t, fleet.Sentinel, 3)
 	f.Join("n4")
 	f.Ask("n3", "n4")
-	f.W.Requests["a"] = fleet.Operation{ID: "a", Kind: fleet.OperationReplace, Node: "n9", Groups: []string{"other"}, Phase: fleet.OperationLeaving, Paused: "an operator"}
-	f.Until("forgetting", 20, func() bool { return f.W.Requests["r0"].Phase == fleet.OperationForgetting })
-	if op := f.W.Requests["a"]; op.Phase != fleet.OperationLeaving {
+	f.W.Operations["a"] = fleet.Operation{ID: "a", Kind: fleet.OperationReplace, Node: "n9", Groups: []string{"other"}, Phase: fleet.OperationLeaving, Paused: "an operator"}
+	f.Until("forgetting", 20, func() bool { return f.W.Operations["r0"].Phase == fleet.OperationForgetting })
+	if op := f.W.Operations["a"]; op.Phase != fleet.OperationLeaving {
 		t.Errorf("the paused removal is %+v", op)
 	}
 }
@@ -229,13 +229,13 @@ func TestTheNextRequestTakesOver(t *testing.T) {
 	f.Dead["n3"] = true
 	f.Join("n4")
 	f.Ask("n3", "n4")
-	f.Until("forgetting", 20, func() bool { return f.W.Requests["r0"].Phase == fleet.OperationForgetting })
+	f.Until("forgetting", 20, func() bool { return f.W.Operations["r0"].Phase == fleet.OperationForgetting })
 	f.Dead["n4"] = true
 	f.Report()
 	f.Join("n5")
 	f.Ask("n4", "n5")
 	f.Until("both", 300, f.Done)
-	if out := f.W.Requests["r0"].Outcome; !strings.Contains(out, "continues in operation r1") {
+	if out := f.W.Operations["r0"].Outcome; !strings.Contains(out, "continues in operation r1") {
 		t.Errorf("the first request ended as %q", out)
 	}
 	m := f.W.Groups[assesstest.Group].Members
@@ -261,11 +261,11 @@ func TestADeadNodeWhoseSessionLives(t *testing.T) {
 		f.Pass()
 		held()
 	}
-	if s, _ := f.Next(operation.Options{}); len(s.Requests) != 1 || s.Requests[0].Phase != fleet.OperationForgetting {
+	if s, _ := f.Next(operation.Options{}); len(s.Operations) != 1 || s.Operations[0].Phase != fleet.OperationForgetting {
 		t.Fatalf("the step is %+v", s)
 	}
 	assesstest.Seen(assesstest.SentinelOn(f.W, "n1").Sentinel.Peers, assesstest.SentinelAddr("n3")).Flags = "sentinel"
-	if s, _ := f.Next(operation.Options{}); len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "to stop on n3") {
+	if s, _ := f.Next(operation.Options{}); len(s.Operations) != 1 || !strings.Contains(s.Operations[0].Waits, "to stop on n3") {
 		t.Errorf("one sentinel still reaches it, and the step is %+v", s)
 	}
 }
@@ -499,7 +499,7 @@ func TestTheSpecReportsOtherwise(t *testing.T) {
 	f.Ask("n3", "")
 	f.W.Spec = &before
 	f.Until("ended", 5, f.Done)
-	if op := f.W.Requests["r0"]; !op.Refused || !strings.Contains(op.Outcome, "no longer matches") {
+	if op := f.W.Operations["r0"]; !op.Refused || !strings.Contains(op.Outcome, "no longer matches") {
 		t.Errorf("%+v", op)
 	}
 	if f.W.Groups[assesstest.Group].Members != nil {
@@ -525,10 +525,10 @@ func TestTheSpecInAnotherOrder(t *testing.T) {
 // reason instead of staying open.
 func TestUnknownRequests(t *testing.T) {
 	f := operationtest.New(t, fleet.Sentinel, 3)
-	f.W.Requests["a"] = fleet.Operation{Format: 1, ID: "a", Kind: "rotate", Phase: fleet.OperationPending}
-	f.W.Requests["b"] = fleet.Operation{Format: 1, ID: "b", Kind: fleet.OperationReplace, Node: "n9", Phase: fleet.OperationPending}
+	f.W.Operations["a"] = fleet.Operation{Format: 1, ID: "a", Kind: "rotate", Phase: fleet.OperationPending}
+	f.W.Operations["b"] = fleet.Operation{Format: 1, ID: "b", Kind: fleet.OperationReplace, Node: "n9", Phase: fleet.OperationPending}
 	f.Until("ended", 5, f.Done)
-	for _, op := range f.W.Requests {
+	for _, op := range f.W.Operations {
 		if !op.Refused || op.Outcome == "" {
 			t.Errorf("%+v", op)
 		}
@@ -555,9 +555,9 @@ func TestARequestThatWaits(t *testing.T) {
 			if a.State != fleet.GroupServing || a.Master == nil || a.Master.Node != "n3" {
 				t.Errorf("while the request waits: %s, %s", a.State, a.Reason)
 			}
-			for id, op := range f.W.Requests {
+			for id, op := range f.W.Operations {
 				op.Phase, op.Refused = fleet.OperationDone, true
-				f.W.Requests[id] = op
+				f.W.Operations[id] = op
 			}
 			if a := assess.Group(f.W, assesstest.Group); a.State != fleet.GroupServing {
 				t.Errorf("after it was refused: %s, %s", a.State, a.Reason)
@@ -659,7 +659,7 @@ func TestANewcomerCounts(t *testing.T) {
 		f.Join("n4")
 		f.Pass()
 		f.Ask("n1", "n4")
-		f.Until("forgetting", 20, func() bool { return f.W.Requests["r0"].Phase == fleet.OperationForgetting })
+		f.Until("forgetting", 20, func() bool { return f.W.Operations["r0"].Phase == fleet.OperationForgetting })
 		unreported(f, "n2", "n3")
 		if got := strings.Join(replace.Replace(f.W, "n4", "").Refused, "\n"); !strings.Contains(got, "until they are forgotten") {
 			t.Errorf("refused with %q", got)
@@ -671,7 +671,7 @@ func TestANewcomerCounts(t *testing.T) {
 		f.Join("n6")
 		f.Pass()
 		f.Ask("n5", "n6")
-		f.Until("forgetting", 20, func() bool { return f.W.Requests["r0"].Phase == fleet.OperationForgetting })
+		f.Until("forgetting", 20, func() bool { return f.W.Operations["r0"].Phase == fleet.OperationForgetting })
 		if got := replace.Replace(f.W, "n4", "").Refused; len(got) > 0 {
 			t.Errorf("taking out n4 with three left of five is refused: %q", got)
 		}

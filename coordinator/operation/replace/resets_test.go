@@ -29,12 +29,12 @@ func TestResetsAreBounded(t *testing.T) {
 			}
 			id := remove(f)
 			for _, want := range []int{12, 24} {
-				f.until("the halt", func() bool { return f.W.Requests[id].Halted })
-				op := f.W.Requests[id]
+				f.until("the halt", func() bool { return f.W.Operations[id].Halted })
+				op := f.W.Operations[id]
 				if n := strings.Count(f.trace(), "to forget"); n != want || !strings.Contains(op.Waits, "after 12 resets the sentinels have discovered 10.0.0.5:") {
 					t.Fatalf("after %d resets, want %d, it reports %q", n, want, op.Waits)
 				}
-				f.W.Requests[id], _ = operation.Resume(op)
+				f.W.Operations[id], _ = operation.Resume(op)
 			}
 			f.after = nil
 			f.until("the end", f.Done)

@@ -13,7 +13,7 @@ import (
 func Reshape() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationReshape, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: reshape, Inherits: true, Undo: fleet.GroupSpec.WithShapeOf,
-		Words: func(op fleet.Operation) string {
+		Describe: func(op fleet.Operation) string {
 			return "change of members and sentinels of " + strings.Join(op.Groups, ", ")
 		},
 	}
@@ -58,7 +58,7 @@ func reshape(state fleet.State, op fleet.Operation, o operation.Options) (operat
 			if !operation.Begun(op) {
 				op.Phase, op.Since = fleet.OperationRunning, state.Now
 			}
-			v.step.Requests = append(v.step.Requests, op)
+			v.step.Operations = append(v.step.Operations, op)
 			return v.step, true
 		}
 	}
@@ -88,11 +88,11 @@ func takeOver(state fleet.State, op fleet.Operation, others []fleet.Operation) (
 		}
 		if rest := without(other.Groups, op.Groups...); len(rest) > 0 {
 			other.Groups = rest
-			s.Requests = append(s.Requests, other)
+			s.Operations = append(s.Operations, other)
 			continue
 		}
 		ended, _ := operation.Finish(state, other, true, "operation "+op.ID+" took over the remaining work")
-		s.Requests = append(s.Requests, ended.Requests...)
+		s.Operations = append(s.Operations, ended.Operations...)
 	}
 	return s, due
 }

@@ -76,7 +76,7 @@ func TestReshape(t *testing.T) {
 			if d := cmp.Diff(c.trace+"change of members and sentinels of group main completed (operation r00)\n", f.trace()); d != "" || f.moves != c.moves {
 				t.Errorf("after %d failovers:\n%s", f.moves, d)
 			}
-			if op, a := f.W.Requests[id], assess.Group(f.W, at.Group); op.Refused || op.Outcome != "members and sentinels of main match the spec" || !assess.Verified(a) {
+			if op, a := f.W.Operations[id], assess.Group(f.W, at.Group); op.Refused || op.Outcome != "members and sentinels of main match the spec" || !assess.Verified(a) {
 				t.Errorf("%+v; %s", op, a.Reason)
 			}
 		})
@@ -114,16 +114,16 @@ func TestSettingsAndSentinelsThatAreAway(t *testing.T) {
 	}
 	at.Silence(f.W, "n4")
 	id := f.apply(on(five, five, retuned))
-	if s := f.step(); s.Requests[0].Phase != fleet.OperationRunning || s.Requests[0].Since != f.W.Now {
+	if s := f.step(); s.Operations[0].Phase != fleet.OperationRunning || s.Operations[0].Since != f.W.Now {
 		t.Errorf("the first step is %+v", s)
 	}
-	if f.step(); f.W.Requests[id].Waits != "group main: waiting for the group's goals to be written" {
-		t.Errorf("%+v", f.W.Requests[id])
+	if f.step(); f.W.Operations[id].Waits != "group main: waiting for the group's goals to be written" {
+		t.Errorf("%+v", f.W.Operations[id])
 	}
 	f.waits(id, "waiting for the sentinel on n2 to apply the new settings")
 	f.after = func() { at.SentinelOn(f.W, "n4").Sentinel.Change = 0 }
 	f.becomes(on(five, five, retuned))
-	if got := f.W.Requests[id].Outcome; !strings.HasSuffix(got, "on return: the sentinel of main on n3, the sentinel of main on n4") {
+	if got := f.W.Operations[id].Outcome; !strings.HasSuffix(got, "on return: the sentinel of main on n3, the sentinel of main on n4") {
 		t.Error(got)
 	}
 	if m := f.W.Goals["n3"].Instances[1].Monitor; m.Change != 7 || m.DownAfter.Std() != 9*time.Second {
@@ -133,8 +133,8 @@ func TestSettingsAndSentinelsThatAreAway(t *testing.T) {
 	f = newFixture(t, fleet.Sentinel, 3)
 	f.Dead["n3"] = true
 	id = f.apply(on(four, three))
-	if f.becomes(on(four, three)); strings.Contains(f.W.Requests[id].Outcome, "on return") {
-		t.Errorf("there are no settings to get: %s", f.W.Requests[id].Outcome)
+	if f.becomes(on(four, three)); strings.Contains(f.W.Operations[id].Outcome, "on return") {
+		t.Errorf("there are no settings to get: %s", f.W.Operations[id].Outcome)
 	}
 }
 
@@ -178,27 +178,27 @@ func TestGrowingWaits(t *testing.T) {
 	f.report()
 	id := f.apply(on(three, three))
 	f.waits(id, "waiting for the server on n2 (it is stuck)")
-	if _, spec, err := kinds.All().Abort(f.W, f.W.Requests[id], "test"); err != nil || !spec.Spec.Groups[0].SameShape(on(three, "")) {
+	if _, spec, err := kinds.All().Abort(f.W, f.W.Operations[id], "test"); err != nil || !spec.Spec.Groups[0].SameShape(on(three, "")) {
 		t.Errorf("%+v, %v", spec, err)
 	}
 	f.stuck, f.after = nil, func() { at.Edit(f.W, "n3", func(r *fleet.ReportRecord) { r.Report.Epoch-- }) }
 	f.waits(id, "waiting for the agent on n3 to learn about the sentinels")
-	if _, _, err := kinds.All().Abort(f.W, f.W.Requests[id], "test"); err == nil || f.W.Requests[id].Since.Equal(f.W.Now) {
+	if _, _, err := kinds.All().Abort(f.W, f.W.Operations[id], "test"); err == nil || f.W.Operations[id].Since.Equal(f.W.Now) {
 		t.Error("it has begun, and is aborted")
 	}
 	f.after = nil
 	f.report()
 	f.OnEachGoal(func(g *fleet.InstanceGoal) { g.Monitor = nil }, "n2")
-	if f.step(); !strings.Contains(f.W.Requests[id].Waits, "agent on n2") {
-		t.Errorf("its goal is the old one: %+v", f.W.Requests[id])
+	if f.step(); !strings.Contains(f.W.Operations[id].Waits, "agent on n2") {
+		t.Errorf("its goal is the old one: %+v", f.W.Operations[id])
 	}
 	f.W.Goals["n2"] = fleet.Goal{}
 	if f.step(); !f.W.Groups[at.Group].Members.Joining.Await {
 		t.Error("it has no goal, and the sentinels start")
 	}
 	f.apply(on(three, ""))
-	f.until("it halts", func() bool { return f.W.Requests["r01"].Halted })
-	if got := f.W.Requests["r01"].Waits; !strings.Contains(got, "cannot be removed") || len(f.is().Sentinel.Nodes) != 3 {
+	f.until("it halts", func() bool { return f.W.Operations["r01"].Halted })
+	if got := f.W.Operations["r01"].Waits; !strings.Contains(got, "cannot be removed") || len(f.is().Sentinel.Nodes) != 3 {
 		t.Error(got)
 	}
 }
@@ -217,7 +217,7 @@ func TestTakingBack(t *testing.T) {
 	f.waits(first, "waiting for the new sentinel on n2 (it is stuck)")
 	f.apply(on("n1", "n1"))
 	f.becomes(on("n1", "n1"))
-	if op := f.W.Requests[first]; !op.Refused || op.Outcome != "operation r01 took over the remaining work" || !slices.Equal(f.W.Groups[at.Group].Members.Retired, []string{"n2", "n3"}) {
+	if op := f.W.Operations[first]; !op.Refused || op.Outcome != "operation r01 took over the remaining work" || !slices.Equal(f.W.Groups[at.Group].Members.Retired, []string{"n2", "n3"}) {
 		t.Errorf("%+v", op)
 	}
 
@@ -262,15 +262,15 @@ func TestTwoOperators(t *testing.T) {
 	f.stuck[at.Server("n4")] = true
 	first := f.apply(on(four, three), on(three, three, other, retuned))
 	second := f.apply(on("n1 n2 n3 n5", three))
-	if f.step(); !operation.Begun(f.W.Requests[first]) || f.W.Requests[second].Phase != fleet.OperationPending || len(f.W.Requests[second].Groups) != 1 {
-		t.Fatalf("%+v", f.W.Requests)
+	if f.step(); !operation.Begun(f.W.Operations[first]) || f.W.Operations[second].Phase != fleet.OperationPending || len(f.W.Operations[second].Groups) != 1 {
+		t.Fatalf("%+v", f.W.Operations)
 	}
-	paused, _ := kinds.All().Pause(f.W.Requests[second], "test")
-	f.W.Requests[second] = paused
+	paused, _ := kinds.All().Pause(f.W.Operations[second], "test")
+	f.W.Operations[second] = paused
 	f.waits(first, "waiting for r01 to take over")
-	f.W.Requests[second], _ = operation.Resume(paused)
+	f.W.Operations[second], _ = operation.Resume(paused)
 	f.becomes(on("n1 n2 n3 n5", three))
-	if op := f.W.Requests[first]; op.Refused || !slices.Equal(op.Groups, []string{"other"}) || strings.Contains(f.trace(), "n4") {
+	if op := f.W.Operations[first]; op.Refused || !slices.Equal(op.Groups, []string{"other"}) || strings.Contains(f.trace(), "n4") {
 		t.Errorf("%+v\n%s", op, f.trace())
 	}
 
@@ -278,13 +278,13 @@ func TestTwoOperators(t *testing.T) {
 	f.until("the other one has its settings", func() bool { return f.W.Groups["other"].Members.Monitor.ParallelSyncs == 1 })
 	f.waits(id, "group main: waiting for the server on n4 (it is stuck)")
 	delete(f.W.Groups, at.Group)
-	if f.step(); f.W.Requests[id].Outcome != "members and sentinels of other match the spec; skipped, no longer serving: main" {
-		t.Errorf("%+v", f.W.Requests[id])
+	if f.step(); f.W.Operations[id].Outcome != "members and sentinels of other match the spec; skipped, no longer serving: main" {
+		t.Errorf("%+v", f.W.Operations[id])
 	}
 	id = f.apply(on(three, three, other, retuned))
 	f.W.Spec.Spec.Groups = f.W.Spec.Spec.Groups[:1]
-	if f.step(); !f.W.Requests[id].Refused || kinds.All().DescribeProgress(f.W.Requests[id]) != "change of members and sentinels of other: done; no longer serving: other" {
-		t.Errorf("%+v", f.W.Requests[id])
+	if f.step(); !f.W.Operations[id].Refused || kinds.All().DescribeProgress(f.W.Operations[id]) != "change of members and sentinels of other: done; no longer serving: other" {
+		t.Errorf("%+v", f.W.Operations[id])
 	}
 }
 
@@ -313,7 +313,7 @@ func TestFullMasterIsMoved(t *testing.T) {
 	f.after = func() { at.Redis(f.W, "n1").Redis.Full = &fleet.FullMemory{} }
 	f.report()
 	f.apply(on("n2 n3", three))
-	f.until("a switchover", func() bool { return slices.Contains(f.W.Requests["r01"].Force, assess.CheckWritable) })
+	f.until("a switchover", func() bool { return slices.Contains(f.W.Operations["r01"].Force, assess.CheckWritable) })
 }
 
 // TestMovingTheMaster checks that a switchover needs a healthy group, and that retries are delayed
@@ -326,22 +326,22 @@ func TestMovingTheMaster(t *testing.T) {
 	id := f.apply(want)
 	f.waits(id, "its master cannot be moved away from n1 yet: check credentials is failing")
 	f.after, f.moved = func() { at.Redis(f.W, "n2").Redis.Drift = []string{"hz"} }, &operation.Done{Err: "no luck"}
-	f.W.Requests["q"] = fleet.Operation{ID: "q", By: "operation " + id, At: f.Now.Add(time.Hour), Groups: []string{"other"}, Phase: fleet.OperationDone}
-	f.until("it halts", func() bool { return f.W.Requests[id].Halted })
-	if got := f.W.Requests[id].Waits; f.moves != 3 || !strings.Contains(got, "after 3 attempts, the master has not moved away from n1 (no luck)") {
+	f.W.Operations["q"] = fleet.Operation{ID: "q", By: "operation " + id, At: f.Now.Add(time.Hour), Groups: []string{"other"}, Phase: fleet.OperationDone}
+	f.until("it halts", func() bool { return f.W.Operations[id].Halted })
+	if got := f.W.Operations[id].Waits; f.moves != 3 || !strings.Contains(got, "after 3 attempts, the master has not moved away from n1 (no luck)") {
 		t.Errorf("%d tries: %s", f.moves, got)
 	}
-	first, second := f.W.Requests["r02"], f.W.Requests["r03"]
+	first, second := f.W.Operations["r02"], f.W.Operations["r03"]
 	if first.Node != "n1" || !slices.Equal(first.Force, []string{assess.CheckDrift}) || second.At.Sub(first.Since) != 10*time.Second {
 		t.Errorf("%+v\n%+v", first, second)
 	}
-	f.W.Requests[id], _ = operation.Resume(f.W.Requests[id])
+	f.W.Operations[id], _ = operation.Resume(f.W.Operations[id])
 	f.moved = &operation.Done{Err: "too late", Result: []byte(`{"lossy":true}`)}
-	f.until("it halts again", func() bool { return f.W.Requests[id].Halted })
-	if got := f.W.Requests[id].Waits; f.moves != 4 || !strings.Contains(got, "may have lost writes (too late)") {
+	f.until("it halts again", func() bool { return f.W.Operations[id].Halted })
+	if got := f.W.Operations[id].Waits; f.moves != 4 || !strings.Contains(got, "may have lost writes (too late)") {
 		t.Errorf("%d tries: %s", f.moves, got)
 	}
-	f.W.Requests[id], _ = operation.Resume(f.W.Requests[id])
+	f.W.Operations[id], _ = operation.Resume(f.W.Operations[id])
 	f.moved = nil
 	f.becomes(want)
 }
@@ -352,16 +352,16 @@ func TestForgettingAlongsideOtherOperations(t *testing.T) {
 	f := newFixture(t, fleet.Sentinel, 5)
 	f.Dead["n3"] = true
 	id := f.apply(on(four, five))
-	if f.waits(id, "waiting for the sentinel on n3, which is down or not reporting"); len(f.W.Requests) != 1 {
-		t.Errorf("%+v", f.W.Requests)
+	if f.waits(id, "waiting for the sentinel on n3, which is down or not reporting"); len(f.W.Operations) != 1 {
+		t.Errorf("%+v", f.W.Operations)
 	}
 	f.Ask("n3", "")
 	f.becomes(on("n1 n2 n4", "n1 n2 n4 n5"))
 
 	f = newFixture(t, fleet.Sentinel, 5)
 	id = f.apply(on("n2 n3 n4", five))
-	f.W.Requests["s"] = fleet.Operation{ID: "s", Kind: fleet.OperationReplace, Node: "n9", Groups: []string{at.Group}, Phase: fleet.OperationPending}
-	f.until("it ends", func() bool { return f.W.Requests[id].Phase == fleet.OperationDone })
+	f.W.Operations["s"] = fleet.Operation{ID: "s", Kind: fleet.OperationReplace, Node: "n9", Groups: []string{at.Group}, Phase: fleet.OperationPending}
+	f.until("it ends", func() bool { return f.W.Operations[id].Phase == fleet.OperationDone })
 	if !strings.Contains(f.trace(), "to forget removed members\nremoving the server on n1") {
 		t.Errorf("the master cannot move before they have forgotten:\n%s", f.trace())
 	}

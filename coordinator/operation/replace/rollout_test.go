@@ -11,7 +11,7 @@ import (
 
 func (f *fixture) askRollout() string {
 	op := operation.New(f.id(), "test", f.Now, fleet.OperationRollout, []string{at.Group})
-	f.W.Requests[op.ID] = op
+	f.W.Operations[op.ID] = op
 	return op.ID
 }
 
@@ -24,7 +24,7 @@ func TestARolloutBetweenTwoShapes(t *testing.T) {
 	f.waits(first, "waiting for the server on n4 (it is stuck)")
 	f.askRollout()
 	f.apply(on(three, three))
-	f.until("the first one ends", func() bool { return f.W.Requests[first].Phase == fleet.OperationDone })
+	f.until("the first one ends", func() bool { return f.W.Operations[first].Phase == fleet.OperationDone })
 	if got := f.is().Nodes; len(got) != 3 {
 		t.Errorf("the group is on %v", got)
 	}
@@ -39,7 +39,7 @@ func TestTheMasterMovesOnceLeaversAreForgotten(t *testing.T) {
 	f.after = func() { at.SentinelOn(f.W, "n2").Sentinel.Tilt = true }
 	f.report()
 	f.run(4)
-	if waits := f.W.Requests[id].Waits; f.moves > 0 || !strings.Contains(waits, "TILT") || strings.Contains(waits, "cannot") {
+	if waits := f.W.Operations[id].Waits; f.moves > 0 || !strings.Contains(waits, "TILT") || strings.Contains(waits, "cannot") {
 		t.Errorf("after %d moves it reports %q", f.moves, waits)
 	}
 }

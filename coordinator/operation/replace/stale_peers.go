@@ -50,7 +50,7 @@ func newResetOperation(state fleet.State, group, node string, addr fleet.Addr, w
 	op := fleet.Operation{Format: fleet.Format, ID: fmt.Sprintf("%s-%d", m.Request, m.Forgets),
 		Kind: fleet.OperationReplace, By: "coordinator", At: state.Now, Node: node, Groups: []string{group},
 		Phase: fleet.OperationForgetting, Since: state.Now}
-	return operation.Step{Requests: []fleet.Operation{op}, Events: []fleet.Event{operation.Event(state, group, op, what,
+	return operation.Step{Operations: []fleet.Operation{op}, Events: []fleet.Event{operation.Event(state, group, op, what,
 		"the sentinels still list "+addr.String()+", which is no longer a member")}}, true
 }
 

@@ -37,7 +37,7 @@ func newShards(t *testing.T, nodes, replicas int, edit func(*fleet.GroupSpec, *f
 	for _, member := range assesstest.Layout(sh.state).Members() {
 		assesstest.At(sh.state, member).Redis.Version = "7.0.15"
 	}
-	sh.state.Requests = map[string]fleet.Operation{}
+	sh.state.Operations = map[string]fleet.Operation{}
 	sh.ask("r", edit)
 	return sh
 }
@@ -46,7 +46,7 @@ func (sh *shards) ask(id string, edit func(*fleet.GroupSpec, *fleet.Rollout)) {
 	op := operation.New(id, "test", sh.state.Now, fleet.OperationRollout, []string{"main"})
 	op.Rollout = fleet.Rollout{Soak: fleet.Duration(soak), Deadline: fleet.Duration(deadline), MaxUnavailable: 1}
 	edit(&sh.state.Spec.Spec.Groups[0], &op.Rollout)
-	sh.state.Requests[id] = op
+	sh.state.Operations[id] = op
 }
 
 func again(_ *fleet.GroupSpec, r *fleet.Rollout) { r.Again = true }
@@ -58,12 +58,12 @@ func (sh *shards) pass() {
 	sh.state.Now = sh.state.Now.Add(5 * time.Second)
 	s, _ := operation.Kinds{rollout.Kind()}.Next(sh.state, operation.Options{ID: func() string { return fmt.Sprint("m", len(sh.did)) }})
 	sh.events = append(sh.events, s.Events...)
-	for _, op := range s.Requests {
+	for _, op := range s.Operations {
 		if op.Kind == fleet.OperationShardFailover {
 			sh.move(op.Node)
 			op.Phase, op.Since = fleet.OperationDone, sh.state.Now
 		}
-		sh.state.Requests[op.ID] = op
+		sh.state.Operations[op.ID] = op
 	}
 	for _, g := range s.Groups {
 		sh.state.Groups[g.Name] = g
@@ -114,14 +114,14 @@ func (sh *shards) reports(id, what, did string) {
 	sh.t.Helper()
 	for range 60 {
 		sh.pass()
-		if op := sh.state.Requests[id]; strings.Contains(op.Waits+op.Outcome, what) {
+		if op := sh.state.Operations[id]; strings.Contains(op.Waits+op.Outcome, what) {
 			if got := strings.Join(sh.did, ", "); got != did {
 				sh.t.Fatalf("it did %s; want %s", got, did)
 			}
 			return
 		}
 	}
-	sh.t.Fatalf("it does not say %q, but %q, after %q", what, sh.state.Requests[id].Waits+sh.state.Requests[id].Outcome, sh.did)
+	sh.t.Fatalf("it does not say %q, but %q, after %q", what, sh.state.Operations[id].Waits+sh.state.Operations[id].Outcome, sh.did)
 }
 
 const (
@@ -223,7 +223,7 @@ func TestAShardOvertakesTheUpgrade(t *testing.T) {
 	}
 	sh := overtaken()
 	sh.reports("r", ended, firstNode+", n2:6380, from n2, n2:6379, from n3, n3:6379, n3:6380")
-	if sh.state.Groups["main"].Settings.Upgrade.Told {
+	if sh.state.Groups["main"].Settings.Upgrade.Announced {
 		t.Error("the point of no return was announced when it had been passed")
 	}
 

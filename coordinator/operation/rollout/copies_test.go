@@ -92,7 +92,7 @@ func TestUnprovenCopiesHaltTheRollout(t *testing.T) {
 				f := newAffected(t, "7.4.7", comparer{takes: time.Second, outcome: c.outcome})
 				id := f.ask(threads("2"), edit)
 				f.halts(id, c.why)
-				if why := f.W.Requests[id].Waits; len(f.moves) > 0 || !strings.Contains(why, "HPERSIST") || !strings.Contains(why, "--skip-gate copies") {
+				if why := f.W.Operations[id].Waits; len(f.moves) > 0 || !strings.Contains(why, "HPERSIST") || !strings.Contains(why, "--skip-gate copies") {
 					t.Fatalf("moved from %q: %s", f.moves, why)
 				}
 				f.skip(id, fleet.GateCopies)

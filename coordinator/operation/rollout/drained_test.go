@@ -26,11 +26,11 @@ func TestNoTurnAlongsideADrainedNode(t *testing.T) {
 		if up.pass(); len(up.sentinels) > 0 {
 			up.drain("n3")
 		}
-		if up.W.Requests[id].Halted {
+		if up.W.Operations[id].Halted {
 			break
 		}
 	}
-	if message := up.W.Requests[id].Waits; len(up.sentinels) != 1 || !strings.Contains(message, "n3 is drained") {
+	if message := up.W.Operations[id].Waits; len(up.sentinels) != 1 || !strings.Contains(message, "n3 is drained") {
 		t.Errorf("sentinels were restarted on %v; %s", up.sentinels, message)
 	}
 }
@@ -40,7 +40,7 @@ func TestTheCanaryIsDrained(t *testing.T) {
 	f := newFixture(t)
 	id := f.ask(threads("2"), nil)
 	f.phase(id, fleet.OperationSoak)
-	canary := f.W.Requests[id].Canary
+	canary := f.W.Operations[id].Canary
 	f.drain(canary.Node)
 	f.edit = func(at string, r *fleet.InstanceReport) {
 		if at == canary.Group+" "+canary.Node {

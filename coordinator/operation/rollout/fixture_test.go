@@ -85,7 +85,7 @@ func (f *fixture) ask(config fleet.Directives, edit func(*fleet.Rollout), groups
 	if edit != nil {
 		edit(&op.Rollout)
 	}
-	f.W.Requests[op.ID] = op
+	f.W.Operations[op.ID] = op
 	return op.ID
 }
 
@@ -106,7 +106,7 @@ func (f *fixture) pass() {
 			break
 		}
 		f.Take(s)
-		f.Told = append(f.Told, s.Events...)
+		f.Events = append(f.Events, s.Events...)
 		if s.Job != nil && s.Job.Task == operation.TaskCompare {
 			f.compare(s.Job.Comparison)
 		} else if s.Job != nil {
@@ -219,7 +219,7 @@ func (f *fixture) until(what string, ok func() bool) {
 		}
 		f.pass()
 	}
-	f.t.Fatalf("%s: not within 400 s; started %q; the requests are %+v", what, f.starts, f.W.Requests)
+	f.t.Fatalf("%s: not within 400 s; started %q; the requests are %+v", what, f.starts, f.W.Operations)
 }
 
 func (f *fixture) wait(d time.Duration) {
@@ -230,15 +230,15 @@ func (f *fixture) wait(d time.Duration) {
 
 func (f *fixture) phase(id string, phase fleet.OperationPhase) {
 	f.t.Helper()
-	f.until(string(phase), func() bool { return f.W.Requests[id].Phase == phase })
+	f.until(string(phase), func() bool { return f.W.Operations[id].Phase == phase })
 }
 
 // halts waits for a halt that mentions why, and returns the elapsed time.
 func (f *fixture) halts(id, why string) time.Duration {
 	f.t.Helper()
 	began := f.Now
-	f.until("a halt", func() bool { return f.W.Requests[id].Halted })
-	if got := f.W.Requests[id].Waits; !strings.Contains(got, why) {
+	f.until("a halt", func() bool { return f.W.Operations[id].Halted })
+	if got := f.W.Operations[id].Waits; !strings.Contains(got, why) {
 		f.t.Fatalf("%s; want %q in it", got, why)
 	}
 	return f.Now.Sub(began)
@@ -246,9 +246,9 @@ func (f *fixture) halts(id, why string) time.Duration {
 
 func (f *fixture) resume(id string) {
 	f.t.Helper()
-	op, err := operation.Resume(f.W.Requests[id])
+	op, err := operation.Resume(f.W.Operations[id])
 	errtest.Must(f.t, err)
-	f.W.Requests[id] = op
+	f.W.Operations[id] = op
 }
 
 func (f *fixture) started(want ...string) {
@@ -260,7 +260,7 @@ func (f *fixture) started(want ...string) {
 
 func (f *fixture) reports(id, want string) {
 	f.t.Helper()
-	if op := f.W.Requests[id]; op.Waits+op.Outcome != want {
+	if op := f.W.Operations[id]; op.Waits+op.Outcome != want {
 		f.t.Errorf("got %q, want %q", op.Waits+op.Outcome, want)
 	}
 }

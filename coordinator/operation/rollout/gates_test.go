@@ -24,9 +24,9 @@ func (f *fixture) measures(node string, edit func(*fleet.Measurements)) {
 
 func (f *fixture) skip(id string, gates ...fleet.Gate) {
 	f.t.Helper()
-	op, err := rollout.Resume(f.W.Requests[id], gates)
+	op, err := rollout.Resume(f.W.Operations[id], gates)
 	errtest.Must(f.t, err)
-	f.W.Requests[id] = op
+	f.W.Operations[id] = op
 }
 
 func (f *fixture) measured() (n int) {
@@ -195,7 +195,7 @@ func TestRegressionInTheSoak(t *testing.T) {
 			f.measures("n2", slow)
 			f.wait(14 * time.Second)
 		}
-		if op := f.W.Requests[id]; op.Phase != fleet.OperationSoak || op.Halted || !strings.HasPrefix(op.Waits, "main: the fsync gate is closed") {
+		if op := f.W.Operations[id]; op.Phase != fleet.OperationSoak || op.Halted || !strings.HasPrefix(op.Waits, "main: the fsync gate is closed") {
 			t.Errorf("%+v", op)
 		}
 		f.edit = nil
@@ -250,9 +250,9 @@ func TestOnlyWhatIsAtWorkIsMeasured(t *testing.T) {
 	for _, edit := range []func(*fleet.Operation){
 		func(*fleet.Operation) {}, func(op *fleet.Operation) { op.Paused = "me" }, func(op *fleet.Operation) { op.Paused, op.Halted = "", true },
 	} {
-		op := f.W.Requests[id]
+		op := f.W.Operations[id]
 		edit(&op)
-		f.W.Requests[id] = op
+		f.W.Operations[id] = op
 		f.pass()
 		seen = append(seen, f.measured())
 	}

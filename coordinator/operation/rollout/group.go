@@ -207,7 +207,7 @@ func (g group) await(o operation.Options, servers []string) decision {
 	if _, closed := g.gateAfterRestart(awaited[0]); closed != "" {
 		return g.wait(closed, "")
 	}
-	if op := &s.Requests[0]; op.Phase == fleet.OperationCanary {
+	if op := &s.Operations[0]; op.Phase == fleet.OperationCanary {
 		op.Phase, op.Since, op.Waits = fleet.OperationSoak, g.state.Now, ""
 		op.Canary = fleet.Canary{Group: g.rec.Name, Node: awaited[0], Invocation: g.invocationIDs(awaited[0])}
 	}
@@ -269,7 +269,7 @@ func (g group) unfit(a fleet.Assessment, ignored ...string) (why, detail string)
 // requestSwitchover requests a switchover as a separate operation.
 func (g group) requestSwitchover(o operation.Options, from string) decision {
 	rolling := *g.rec.Settings.Rolling
-	last, asked := g.state.Requests[rolling.Move]
+	last, asked := g.state.Operations[rolling.Move]
 	if failover.Lossy(last) && last.Since.After(g.op.Since) {
 		return decision{failed: failover.Loss(last)}
 	}
@@ -286,7 +286,7 @@ func (g group) requestSwitchover(o operation.Options, from string) decision {
 	ask := g.failover(o, from)
 	rolling.Move = ask.ID
 	s := g.write(&rolling)
-	s.Requests = append(s.Requests, ask)
+	s.Operations = append(s.Operations, ask)
 	return decision{step: s}
 }
 
@@ -320,5 +320,5 @@ func extended(state fleet.State, op fleet.Operation, group string) bool {
 func (g group) write(rolling *fleet.Rolling) operation.Step {
 	rec, settings := g.rec, *g.rec.Settings
 	settings.Rolling, rec.Settings = rolling, &settings
-	return operation.Step{Requests: []fleet.Operation{g.op}, Groups: []fleet.Group{rec}}
+	return operation.Step{Operations: []fleet.Operation{g.op}, Groups: []fleet.Group{rec}}
 }

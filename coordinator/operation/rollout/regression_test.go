@@ -12,10 +12,10 @@ func TestRegressionIsReportedOnce(t *testing.T) {
 	state := fleet.State{Now: time.Unix(1000, 0)}
 	op := fleet.Operation{Since: state.Now, Rollout: fleet.Rollout{Soak: fleet.Duration(time.Minute)}, Canary: fleet.Canary{Group: "main", WorseSince: state.Now}}
 	s, due := extendSoak(state, op, "", "it is slow")
-	if !due || s.Requests[0].Waits != "main: it is slow" {
+	if !due || s.Operations[0].Waits != "main: it is slow" {
 		t.Fatalf("the first look gives %+v, %v", s, due)
 	}
-	if s, due = extendSoak(state, s.Requests[0], "", "it is slow"); due {
+	if s, due = extendSoak(state, s.Operations[0], "", "it is slow"); due {
 		t.Errorf("the second look writes %+v", s)
 	}
 }

@@ -39,8 +39,8 @@ import (
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationRollout, Phases: []fleet.OperationPhase{fleet.OperationCanary, fleet.OperationSoak, fleet.OperationWaves},
-		Next: next, Inherits: true, Mends: true, Yields: yieldsToMembership, Undo: fleet.GroupSpec.WithSettingsOf,
-		Words: func(op fleet.Operation) string { return describe(op) + describeTogether(op) },
+		Next: next, Inherits: true, Repairs: true, Yields: yieldsToMembership, Undo: fleet.GroupSpec.WithSettingsOf,
+		Describe: func(op fleet.Operation) string { return describe(op) + describeTogether(op) },
 	}
 }
 
@@ -132,7 +132,7 @@ func waves(state fleet.State, op fleet.Operation, o operation.Options, p progres
 		if len(waits) > 0 { // a busy coordinator may never reach the Wait below
 			op.SetWaits(p.describe(waits[0], len(failed)))
 		}
-		return operation.Step{Requests: []fleet.Operation{op}, Groups: []fleet.Group{withNewDirectives(state, op, p.waiting[0])}}, true
+		return operation.Step{Operations: []fleet.Operation{op}, Groups: []fleet.Group{withNewDirectives(state, op, p.waiting[0])}}, true
 	}
 	unready := slices.IndexFunc(p.parked, func(g group) bool { return !g.ready(o) })
 	switch {
@@ -169,14 +169,14 @@ func begin(state fleet.State, op fleet.Operation, p progress) (operation.Step, b
 		}
 		if len(rest) == 0 {
 			ended, _ := operation.Finish(state, other, true, "operation "+op.ID+" took over the remaining work")
-			other = ended.Requests[0]
+			other = ended.Operations[0]
 		} else {
 			other.Groups = rest
 		}
 		earlier = append(earlier, other)
 	}
 	s, due := operation.Advance(state, op, fleet.OperationCanary, "")
-	s.Requests = append(s.Requests, earlier...)
+	s.Operations = append(s.Operations, earlier...)
 	for _, name := range p.waiting {
 		if was := state.Groups[name].Settings; was != nil && was.Rolling != nil && !was.Rolling.Parked && len(s.Groups) < operation.AtOnce {
 			s.Groups = append(s.Groups, withNewDirectives(state, op, name))
@@ -207,7 +207,7 @@ func soak(state fleet.State, op fleet.Operation) (operation.Step, bool) {
 	}
 	if !c.WorseSince.IsZero() {
 		op.Canary.WorseSince = time.Time{}
-		return operation.Step{Requests: []fleet.Operation{op}}, true
+		return operation.Step{Operations: []fleet.Operation{op}}, true
 	}
 	if state.Now.Sub(op.Since) < op.Rollout.Soak.Std() {
 		return operation.Wait(op, fmt.Sprintf("%s: the server on %s must stay healthy for %s", c.Group, c.Node, op.Rollout.Soak))
@@ -237,7 +237,7 @@ func extendSoak(state fleet.State, op fleet.Operation, gate fleet.Gate, closed s
 	if op.Canary.WorseSince.Equal(was) {
 		return operation.Wait(op, why)
 	}
-	return operation.Step{Requests: []fleet.Operation{op}}, true
+	return operation.Step{Operations: []fleet.Operation{op}}, true
 }
 
 func halt(state fleet.State, op fleet.Operation, failed []string) (operation.Step, bool) {

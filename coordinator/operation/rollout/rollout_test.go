@@ -35,7 +35,7 @@ func TestRollout(t *testing.T) {
 	f.phase(id, fleet.OperationDone)
 	f.started("main n2", "main n3", "main n1")
 	f.reports(id, "the servers of main are running with the settings in the spec")
-	if a := assess.Group(f.W, "main"); !assess.Verified(a) || !slices.Equal(f.moves, []string{"n1"}) || f.W.Requests[id].Refused {
+	if a := assess.Group(f.W, "main"); !assess.Verified(a) || !slices.Equal(f.moves, []string{"n1"}) || f.W.Operations[id].Refused {
 		t.Errorf("moved from %q; the group is %s", f.moves, a.Reason)
 	}
 
@@ -65,14 +65,14 @@ func TestACanaryThatFails(t *testing.T) {
 	}
 	f.wait(2 * deadline)
 	f.started("main n2")
-	if last := f.Told[len(f.Told)-1]; last.Group != "main" || !strings.Contains(last.What, "has halted") {
+	if last := f.Events[len(f.Events)-1]; last.Group != "main" || !strings.Contains(last.What, "has halted") {
 		t.Errorf("the event is %+v", last)
 	}
 	back := f.ask(nil, nil)
 	f.phase(back, fleet.OperationDone)
 	f.started("main n2", "main n2")
 	f.reports(id, "operation "+back+" took over the remaining work")
-	if op := f.W.Requests[id]; op.Halted || !op.Refused || len(f.moves) > 0 || !assess.Verified(assess.Group(f.W, "main")) {
+	if op := f.W.Operations[id]; op.Halted || !op.Refused || len(f.moves) > 0 || !assess.Verified(assess.Group(f.W, "main")) {
 		t.Errorf("%+v, moved from %q", op, f.moves)
 	}
 }
@@ -138,8 +138,8 @@ func TestTheGate(t *testing.T) {
 	f.wait(5 * time.Second)
 	f.reports(id, "main: check persistence is failing")
 	f.halts(id, "timed out after 1m: check persistence is failing (")
-	if strings.Contains(f.W.Requests[id].Waits, "revert") {
-		t.Error("no spec was changed: " + f.W.Requests[id].Waits)
+	if strings.Contains(f.W.Operations[id].Waits, "revert") {
+		t.Error("no spec was changed: " + f.W.Operations[id].Waits)
 	}
 	f.resume(id)
 	if took := f.halts(id, "persistence"); took < deadline {
@@ -151,7 +151,7 @@ func TestTheGate(t *testing.T) {
 func TestWaves(t *testing.T) {
 	f := newFixture(t, "b", "c", "d", "e", "f")
 	id := f.ask(threads("2"), nil)
-	if words := kinds.All().Describe(f.W.Requests[id]); !strings.Contains(words, "new settings to 6 groups") {
+	if words := kinds.All().Describe(f.W.Operations[id]); !strings.Contains(words, "new settings to 6 groups") {
 		t.Error(words)
 	}
 	f.pass()
@@ -193,18 +193,18 @@ func TestFailuresOfLaterGroups(t *testing.T) {
 // server at a time.
 func TestTakingOver(t *testing.T) {
 	f := newFixture(t, "b", "c")
-	f.W.Requests["a"] = fleet.Operation{ID: "a", Kind: fleet.OperationRollout, Phase: fleet.OperationWaves, Halted: true, Groups: []string{"elsewhere"}}
+	f.W.Operations["a"] = fleet.Operation{ID: "a", Kind: fleet.OperationRollout, Phase: fleet.OperationWaves, Halted: true, Groups: []string{"elsewhere"}}
 	first := f.ask(threads("2"), nil)
 	f.phase(first, fleet.OperationSoak)
 	second := f.ask(threads("3"), nil, "main")
 	f.wait(2 * time.Second)
-	if op := f.W.Requests[first]; !slices.Equal(op.Groups, []string{"b", "c"}) || op.Phase != fleet.OperationCanary || op.Halted {
+	if op := f.W.Operations[first]; !slices.Equal(op.Groups, []string{"b", "c"}) || op.Phase != fleet.OperationCanary || op.Halted {
 		t.Errorf("%+v", op)
 	}
 	f.phase(second, fleet.OperationDone)
 	f.phase(first, fleet.OperationDone)
-	if len(f.starts) != 10 || f.W.Requests["a"].Phase != fleet.OperationWaves {
-		t.Errorf("started %q; %+v", f.starts, f.W.Requests["a"])
+	if len(f.starts) != 10 || f.W.Operations["a"].Phase != fleet.OperationWaves {
+		t.Errorf("started %q; %+v", f.starts, f.W.Operations["a"])
 	}
 }
 
@@ -291,7 +291,7 @@ func TestAMasterThatDoesNotMove(t *testing.T) {
 func TestAlongsideOtherOperations(t *testing.T) {
 	f := newFixture(t, "b")
 	live := operation.New(f.id(), "test", f.Now, fleet.OperationSettings, []string{"main"})
-	f.W.Requests[live.ID] = live
+	f.W.Operations[live.ID] = live
 	id := f.ask(threads("2"), nil, "main")
 	f.until("the first start", func() bool { return len(f.starts) > 0 })
 	f.reports(live.ID, "the rollout of main will apply these settings")
@@ -299,7 +299,7 @@ func TestAlongsideOtherOperations(t *testing.T) {
 	f.Join("n4")
 	f.Ask("n2", "n4")
 	f.wait(deadline / 2)
-	if op := f.W.Requests[id]; f.W.Groups["main"].Members == nil || op.Halted {
+	if op := f.W.Operations[id]; f.W.Groups["main"].Members == nil || op.Halted {
 		t.Errorf("the replacement of a lost node has not overtaken the rollout, which reports %q", op.Waits)
 	}
 }
@@ -314,7 +314,7 @@ func TestNoGroupIsLeft(t *testing.T) {
 		s, _ := f.Next(operation.Options{})
 		f.Take(s)
 	}
-	if op := f.W.Requests[id]; !op.Refused || !strings.HasSuffix(op.Outcome, "no longer serving: b") {
+	if op := f.W.Operations[id]; !op.Refused || !strings.HasSuffix(op.Outcome, "no longer serving: b") {
 		t.Errorf("%+v", op)
 	}
 }
@@ -344,11 +344,11 @@ func TestWhatComesFirst(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, "b")
-			op := f.W.Requests[f.ask(threads("2"), nil)]
+			op := f.W.Operations[f.ask(threads("2"), nil)]
 			if op.Phase = tc.phase; tc.phase == fleet.OperationSoak {
 				op.Groups, op.Canary = []string{"gone"}, fleet.Canary{Group: "gone"}
 			}
-			f.W.Requests[op.ID] = op
+			f.W.Operations[op.ID] = op
 			for name, rolling := range map[string]*fleet.Rolling{"main": tc.main, "b": tc.b} {
 				if rec := f.W.Groups[name]; rolling != nil {
 					if rolling.Since.IsZero() {
@@ -363,7 +363,7 @@ func TestWhatComesFirst(t *testing.T) {
 			for _, g := range s.Groups {
 				written = append(written, g.Name)
 			}
-			if got := fmt.Sprint(s.Requests[0].Phase, " ", written); got != tc.want && (tc.want != "halted" || !s.Requests[0].Halted) {
+			if got := fmt.Sprint(s.Operations[0].Phase, " ", written); got != tc.want && (tc.want != "halted" || !s.Operations[0].Halted) {
 				t.Errorf("%s, want %s", got, tc.want)
 			}
 		})
@@ -402,13 +402,13 @@ func TestDeadlineFollowsProgress(t *testing.T) {
 		}
 		id := f.ask(threads("2"), func(r *fleet.Rollout) { r.Extend = extend })
 		f.wait(2 * deadline)
-		op := f.W.Requests[id]
+		op := f.W.Operations[id]
 		shown := strings.Contains(op.Waits, "n2 is writing its append-only file: 40%, about 1m30s left")
 		if op.Halted == extend || shown != extend || len(f.starts) != 1 {
 			t.Fatalf("extend=%t: started %q; %s", extend, f.starts, op.Waits)
 		}
 		stalls = true
-		f.until("it halts", func() bool { return f.W.Requests[id].Halted })
+		f.until("it halts", func() bool { return f.W.Operations[id].Halted })
 	}
 }
 
@@ -422,7 +422,7 @@ func TestStartingAGroupUpdatesProgress(t *testing.T) {
 	if len(s.Groups) != 1 || s.Groups[0].Name != "c" {
 		t.Fatalf("the step writes %+v, want group c", s.Groups)
 	}
-	if got, want := s.Requests[0].Waits, "1 have one server left"; !strings.Contains(got, want) {
+	if got, want := s.Operations[0].Waits, "1 have one server left"; !strings.Contains(got, want) {
 		t.Errorf("the operation waits for %q, want %q in it", got, want)
 	}
 }

@@ -13,5 +13,5 @@ func TestRolloutAwaitsSynchronousDurability(t *testing.T) {
 	f := newFixture(t)
 	f.W.Spec.Spec.Groups[0].Durability = fleet.Synchronous
 	id := f.ask(fleet.Directives{"databases": {"32"}}, nil)
-	f.until("it waits for the level", func() bool { return strings.Contains(f.W.Requests[id].Waits, "leave failovers to the agents") })
+	f.until("it waits for the level", func() bool { return strings.Contains(f.W.Operations[id].Waits, "leave failovers to the agents") })
 }

@@ -40,7 +40,7 @@ func announce(state fleet.State, op fleet.Operation, parked []group) (operation.
 	opens := state.Now.Add(op.Rollout.Notice.Std()).UTC()
 	win := fleet.Window{Opens: opens, Closes: opens.Add(op.Rollout.MastersTogether.Std())}
 	op.Windows, op.Waits = append(slices.Clone(op.Windows), win), describeUpcoming(win, parked)
-	s := operation.Step{Requests: []fleet.Operation{op}}
+	s := operation.Step{Operations: []fleet.Operation{op}}
 	for _, g := range parked {
 		s.Events = append(s.Events, operation.Event(state, g.rec.Name, op, "the master of group "+g.rec.Name+" will switch "+describeWindow(win), "operation "+op.ID))
 	}
@@ -97,9 +97,9 @@ func runWindow(state fleet.State, op fleet.Operation, o operation.Options, win f
 	case len(lost) > 0:
 		return halt(state, finishWindow(op, moves), lost)
 	case len(asks) > 0:
-		return operation.Step{Requests: append(asks, op)}, true
+		return operation.Step{Operations: append(asks, op)}, true
 	case len(left) == 0, !open && len(moves) == 0: // an unused window, as after a pause, is rescheduled
-		return operation.Step{Requests: []fleet.Operation{finishWindow(op, moves)}}, true
+		return operation.Step{Operations: []fleet.Operation{finishWindow(op, moves)}}, true
 	case state.Now.Sub(win.Closes) >= switchoverDelay:
 		return halt(state, finishWindow(op, moves), left)
 	}
@@ -109,8 +109,8 @@ func runWindow(state fleet.State, op fleet.Operation, o operation.Options, win f
 // switchoversOf returns each group's last switchover in the window.
 func switchoversOf(state fleet.State, op fleet.Operation, win fleet.Window) map[string]fleet.Operation {
 	moves := map[string]fleet.Operation{}
-	for _, id := range slices.Sorted(maps.Keys(state.Requests)) {
-		if move := state.Requests[id]; move.Part == op.ID && !move.At.Before(win.Opens) {
+	for _, id := range slices.Sorted(maps.Keys(state.Operations)) {
+		if move := state.Operations[id]; move.Part == op.ID && !move.At.Before(win.Opens) {
 			moves[move.Groups[0]] = move
 		}
 	}

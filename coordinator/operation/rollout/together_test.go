@@ -24,24 +24,24 @@ func inAWindow(r *fleet.Rollout) {
 // announced waits for the nth window.
 func (f *fixture) announced(id string, nth int) fleet.Window {
 	f.t.Helper()
-	f.until("the announcement", func() bool { return len(f.W.Requests[id].Windows) == nth })
-	return f.W.Requests[id].Windows[nth-1]
+	f.until("the announcement", func() bool { return len(f.W.Operations[id].Windows) == nth })
+	return f.W.Operations[id].Windows[nth-1]
 }
 
 func (f *fixture) pause(id string) {
-	op := f.W.Requests[id]
+	op := f.W.Operations[id]
 	op.Paused = "me"
-	f.W.Requests[id] = op
+	f.W.Operations[id] = op
 }
 
 func TestMastersTogether(t *testing.T) {
 	f := newFixture(t, "b", "c")
 	id := f.ask(threads("2"), inAWindow)
-	if words := kinds.All().Describe(f.W.Requests[id]); !strings.HasSuffix(words, ", all masters in a window of 10s") {
+	if words := kinds.All().Describe(f.W.Operations[id]); !strings.HasSuffix(words, ", all masters in a window of 10s") {
 		t.Error(words)
 	}
 	f.until("two groups wait", func() bool {
-		return strings.HasPrefix(f.W.Requests[id].Waits, "0 of 3 groups are done, 2 have one server left, 0 failed; c: ")
+		return strings.HasPrefix(f.W.Operations[id].Waits, "0 of 3 groups are done, 2 have one server left, 0 failed; c: ")
 	})
 	win := f.announced(id, 1)
 	at := win.Opens.Format(time.DateTime)
@@ -49,7 +49,7 @@ func TestMastersTogether(t *testing.T) {
 		t.Fatalf("%+v at %s, after the starts %q", win, f.Now, f.starts)
 	}
 	for i, name := range []string{"main", "b", "c"} {
-		if e := f.Told[len(f.Told)-3+i]; e.Group != name || e.What != "the master of group "+name+" will switch within 10s from "+at+" UTC" {
+		if e := f.Events[len(f.Events)-3+i]; e.Group != name || e.What != "the master of group "+name+" will switch within 10s from "+at+" UTC" {
 			t.Errorf("%+v", e)
 		}
 	}
@@ -106,7 +106,7 @@ func TestAWindowThatPassesUnused(t *testing.T) {
 			t.Errorf("moved at %v", f.movedAt)
 		}
 		f.phase(id, fleet.OperationDone)
-		if got := f.W.Requests[id].Outcome; strings.Count(got, "window") != 1 {
+		if got := f.W.Operations[id].Outcome; strings.Count(got, "window") != 1 {
 			t.Error(got)
 		}
 	})
@@ -117,8 +117,8 @@ func TestAWindowThatPassesUnused(t *testing.T) {
 		f.Dead["n3"] = true
 		f.wait(notice)
 		f.reports(id, "0 of 1 masters have switched; main: the master did not switch within the window (check reports is failing)")
-		if f.halts(id, "timed out after 1m: check reports is failing"); len(f.moves) > 0 || len(f.W.Requests[id].Windows) != 1 {
-			t.Errorf("moved at %v; %+v", f.movedAt, f.W.Requests[id].Windows)
+		if f.halts(id, "timed out after 1m: check reports is failing"); len(f.moves) > 0 || len(f.W.Operations[id].Windows) != 1 {
+			t.Errorf("moved at %v; %+v", f.movedAt, f.W.Operations[id].Windows)
 		}
 	})
 }
@@ -135,13 +135,13 @@ func opened(t *testing.T, more ...string) (*fixture, string) {
 // answers completes the next step's switchovers, calls end on each, and returns their count.
 func (f *fixture) answers(end func(i int, op *fleet.Operation)) int {
 	s, _ := f.Next(operation.Options{ID: f.id})
-	s.Requests = slices.DeleteFunc(s.Requests, func(op fleet.Operation) bool { return op.Kind != fleet.OperationFailover })
-	for i := range s.Requests {
-		s.Requests[i].Phase, s.Requests[i].Since = fleet.OperationDone, f.Now
-		end(i, &s.Requests[i])
+	s.Operations = slices.DeleteFunc(s.Operations, func(op fleet.Operation) bool { return op.Kind != fleet.OperationFailover })
+	for i := range s.Operations {
+		s.Operations[i].Phase, s.Operations[i].Since = fleet.OperationDone, f.Now
+		end(i, &s.Operations[i])
 	}
 	f.Take(s)
-	return len(s.Requests)
+	return len(s.Operations)
 }
 
 // TestTheSpan checks that the reported span comes from the switchover results, and that late
@@ -159,7 +159,7 @@ func TestTheSpan(t *testing.T) {
 	f.wait(window + 5*time.Second)
 	f.Master = "n2"
 	f.phase(id, fleet.OperationDone)
-	if op := f.W.Requests[id]; len(f.moves) > 0 || !strings.HasSuffix(op.Outcome, "the last one 1.4s after the first") || f.W.Awaited(fleet.Operation{Part: id}) {
+	if op := f.W.Operations[id]; len(f.moves) > 0 || !strings.HasSuffix(op.Outcome, "the last one 1.4s after the first") || f.W.Awaited(fleet.Operation{Part: id}) {
 		t.Errorf("moved from %q; %+v", f.moves, op)
 	}
 }
@@ -204,13 +204,13 @@ func TestAWindowOfManyGroups(t *testing.T) {
 
 func missedBy(t *testing.T, groups int) string {
 	f, id := opened(t)
-	g, rec, op := f.W.Spec.Spec.Groups[0], f.W.Groups["main"], f.W.Requests[id]
+	g, rec, op := f.W.Spec.Spec.Groups[0], f.W.Groups["main"], f.W.Operations[id]
 	for i := range groups - 1 {
 		g.Name = fmt.Sprint("g", i)
 		rec.Name, rec.ID, g.Sentinel.MasterName = g.Name, g.Name, g.Name
 		f.W.Spec.Spec.Groups, f.W.Groups[g.Name], op.Groups = append(f.W.Spec.Spec.Groups, g), rec, append(op.Groups, g.Name)
 	}
-	f.W.Requests[id] = op
+	f.W.Operations[id] = op
 	for f.Plan() {
 	}
 	f.Report()
@@ -218,7 +218,7 @@ func missedBy(t *testing.T, groups int) string {
 	first, second := f.answers(done), f.answers(done)
 	f.W.Now = f.Now.Add(2 * window)
 	s, _ := f.Next(operation.Options{})
-	waits, _, _ := strings.Cut(s.Requests[0].Waits, "; roll back with redfleet spec revert")
+	waits, _, _ := strings.Cut(s.Operations[0].Waits, "; roll back with redfleet spec revert")
 	_, rest, _ := strings.Cut(waits, "; and ")
 	return fmt.Sprintln(first, second, strings.Count(waits, "the master did not switch"), len(s.Events), rest)
 }

@@ -127,10 +127,10 @@ func (g group) announceNoReturn(master string, old fleet.EngineReport) (_ decisi
 	if together {
 		when = "in the switchover window, which has not been announced yet"
 	}
-	if up.Told {
+	if up.Announced {
 		return decision{waits: point}, !together && g.state.Now.Sub(g.rec.Settings.Rolling.Since) < soak.Std()
 	}
-	up.Told = true
+	up.Announced = true
 	s := g.writeUpgrade(up)
 	s.Events = []fleet.Event{operation.Event(g.state, g.rec.Name, g.op, "the upgrade of group "+g.rec.Name+" will pass its point of no return "+when, point)}
 	return decision{step: s}, true

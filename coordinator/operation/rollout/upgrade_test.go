@@ -76,11 +76,11 @@ func (f *engineFixture) pass() {
 func (f *engineFixture) mentions(id, what string) time.Duration {
 	f.t.Helper()
 	for began := f.Now; f.Now.Sub(began) < 5*deadline; f.pass() {
-		if op := f.W.Requests[id]; strings.Contains(op.Waits+op.Outcome, what) {
+		if op := f.W.Operations[id]; strings.Contains(op.Waits+op.Outcome, what) {
 			return f.Now.Sub(began)
 		}
 	}
-	f.t.Fatalf("it does not say %q: %+v; started %q and the sentinels %q", what, f.W.Requests[id], f.starts, f.sentinels)
+	f.t.Fatalf("it does not say %q: %+v; started %q and the sentinels %q", what, f.W.Operations[id], f.starts, f.sentinels)
 	return 0
 }
 
@@ -91,7 +91,7 @@ func (f *engineFixture) wait(d time.Duration) {
 }
 
 func (f *engineFixture) messages() (n int) {
-	for _, e := range f.Told {
+	for _, e := range f.Events {
 		n += strings.Count(e.What, "will pass its point of no return in 20s")
 	}
 	return n
@@ -288,11 +288,11 @@ func TestUpgradeInAWindow(t *testing.T) {
 	f.W.Spec.Spec.Groups[0].EngineVersion = "8.0"
 	id := f.ask(nil, inAWindow)
 	f.mentions(id, "the masters of main will switch")
-	i := slices.IndexFunc(f.Told, func(e fleet.Event) bool {
+	i := slices.IndexFunc(f.Events, func(e fleet.Event) bool {
 		return strings.Contains(e.What, "point of no return in the switchover window")
 	})
-	if i < 0 || f.messages() > 0 || len(f.moves) > 0 || f.Now.Sub(f.Told[i].At) >= soak {
-		t.Fatalf("at %s it has moved from %q, and reported %+v", f.Now, f.moves, f.Told)
+	if i < 0 || f.messages() > 0 || len(f.moves) > 0 || f.Now.Sub(f.Events[i].At) >= soak {
+		t.Fatalf("at %s it has moved from %q, and reported %+v", f.Now, f.moves, f.Events)
 	}
 	f.mentions(id, ended)
 	f.started("main n2", "main n3", "main n1")

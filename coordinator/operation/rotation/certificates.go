@@ -14,11 +14,11 @@ import (
 // CertificateKinds returns the operations that change a group's certificates.
 func CertificateKinds() operation.Kinds {
 	return operation.Kinds{{
-		Name: fleet.OperationCertify, Next: certify, Own: followSpec, Words: describeCertify, KeepsSpec: true, Phases: []fleet.OperationPhase{fleet.OperationRunning},
+		Name: fleet.OperationCertify, Next: certify, Own: followSpec, Describe: describeCertify, KeepsSpec: true, Phases: []fleet.OperationPhase{fleet.OperationRunning},
 	}, {
 		Name: fleet.OperationNewIssuer, Next: newIssuer, Own: resumeIssuer, KeepsSpec: true,
 		Phases: []fleet.OperationPhase{fleet.OperationAccepting, fleet.OperationSwitching, fleet.OperationClosing},
-		Words: func(op fleet.Operation) string {
+		Describe: func(op fleet.Operation) string {
 			return "issuer rotation for group " + strings.Join(op.Groups, ", ")
 		},
 	}}
@@ -297,7 +297,7 @@ func beginIssuer(state fleet.State, op fleet.Operation, sec fleet.Secret, o oper
 		phase = fleet.OperationSwitching
 	}
 	s, due := operation.Advance(state, op, phase, "")
-	s.Requests = append(s.Requests, ended...)
+	s.Operations = append(s.Operations, ended...)
 	if len(sec.TLS.Issuers()) > 1 {
 		return s, due
 	}

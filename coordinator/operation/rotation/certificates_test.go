@@ -89,9 +89,9 @@ func (f *fixture) holds(want string) {
 
 func (f *fixture) certify(how fleet.Certify) string {
 	id := f.ask(fleet.OperationCertify, fleet.Rotation{})
-	op := f.W.Requests[id]
+	op := f.W.Operations[id]
 	op.Certify = how
-	f.W.Requests[id] = op
+	f.W.Operations[id] = op
 	return id
 }
 
@@ -120,8 +120,8 @@ func TestCertificatesFollowTheSpec(t *testing.T) {
 	f.W.Groups["main"] = rec
 	f.step()
 	f.holds("1 by own, 4/4")
-	if len(f.W.Requests) != 3 || !f.secrets["main"].TLS.AsSpecified().Equal(g.Certificates) {
-		t.Errorf("%+v\n%+v", f.W.Requests, f.secrets["main"].TLS)
+	if len(f.W.Operations) != 3 || !f.secrets["main"].TLS.AsSpecified().Equal(g.Certificates) {
+		t.Errorf("%+v\n%+v", f.W.Operations, f.secrets["main"].TLS)
 	}
 }
 
@@ -166,12 +166,12 @@ func TestAnotherCA(t *testing.T) {
 	f := certified(t)
 	wrong := f.rest(f.certify(fleet.Certify{Authority: fleet.Authority{Chain: "yours", Key: "sealed"}}), fleet.OperationDone, "another key; nothing was changed")
 	id := f.certify(fleet.Certify{Authority: fleet.Authority{Chain: "yours", Key: "opens"}})
-	if s := f.step(); s.Authority == nil || s.Authority.Key != "opens" || f.W.Requests[id].Certify.Authority.Key+wrong.Certify.Authority.Key != "" {
+	if s := f.step(); s.Authority == nil || s.Authority.Key != "opens" || f.W.Operations[id].Certify.Authority.Key+wrong.Certify.Authority.Key != "" {
 		t.Fatalf("%+v", s)
 	}
 	f.signer.ca = "yours"
-	if f.step(); !strings.Contains(f.W.Requests[id].Waits, "to sign the issuer of group main") {
-		t.Errorf("%+v", f.W.Requests[id])
+	if f.step(); !strings.Contains(f.W.Operations[id].Waits, "to sign the issuer of group main") {
+		t.Errorf("%+v", f.W.Operations[id])
 	}
 	f.rest(id, fleet.OperationDone, "replacement of the fleet CA")
 	f.holds("1 by yours, 3/3")
@@ -231,7 +231,7 @@ func TestANewIssuerThatConsulHasLost(t *testing.T) {
 	f.Now = f.Now.Add(time.Hour)
 	f.rest(id, fleet.OperationSwitching, " UTC")
 	kept := f.secrets["main"]
-	delete(f.W.Requests, id)
+	delete(f.W.Operations, id)
 	f.secrets["main"], f.W.Groups["main"], f.stuck["n1"] = was, rec, true
 	f.edit = func(r *fleet.Report) { r.Newer = &kept }
 	f.report()
@@ -299,7 +299,7 @@ func TestARecordAloneBeginsNoNewIssuer(t *testing.T) {
 	t.Parallel()
 	f := certified(t)
 	f.W.Groups["main"].Certified.TwoIssuers = true
-	if s := f.step(); len(s.Requests)+len(s.Secrets) > 0 {
+	if s := f.step(); len(s.Operations)+len(s.Secrets) > 0 {
 		t.Errorf("%+v", s)
 	}
 }

@@ -27,11 +27,11 @@ func TestNoNodeOfAClusterIsLockedOut(t *testing.T) {
 			if off {
 				assesstest.KillNode(state, node)
 			}
-			state.Requests = map[string]fleet.Operation{"r": {ID: "r", Kind: fleet.OperationRotate, Phase: fleet.OperationAccepting, Groups: []string{"main"},
+			state.Operations = map[string]fleet.Operation{"r": {ID: "r", Kind: fleet.OperationRotate, Phase: fleet.OperationAccepting, Groups: []string{"main"},
 				Rotation: fleet.Rotation{Without: []string{node}}}}
 			secrets := &fixture{secrets: map[string]fleet.Secret{"main": {Group: "main", Version: 2, Sealed: "old@k1", Next: "new@k1"}}}
 			s, _ := rotation.Kinds().Next(state, operation.Options{Secrets: secrets})
-			if op := s.Requests[0]; op.Phase != want || strings.Contains(op.Waits, "would be locked out") == off {
+			if op := s.Operations[0]; op.Phase != want || strings.Contains(op.Waits, "would be locked out") == off {
 				t.Errorf("%s, off %t: it is %s; %s", node, off, op.Phase, op.Waits)
 			}
 		}

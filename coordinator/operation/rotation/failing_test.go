@@ -28,7 +28,7 @@ func TestRotationHaltsForAFailingAgent(t *testing.T) {
 	op := f.rest(id, fleet.OperationAccepting, "on n3: disk full. Fix that, then run redfleet operations resume "+id)
 	f.stuck["n3"], f.edit = false, func(*fleet.Report) {}
 	var err error
-	if f.W.Requests[id], err = operation.Resume(op); err != nil {
+	if f.W.Operations[id], err = operation.Resume(op); err != nil {
 		t.Fatal(err)
 	}
 	f.rest(id, fleet.OperationDone, "")

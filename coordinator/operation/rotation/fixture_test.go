@@ -90,9 +90,9 @@ func (f *fixture) report() {
 }
 
 func (f *fixture) ask(kind fleet.OperationKind, how fleet.Rotation) string {
-	op := operation.New(fmt.Sprintf("r%d", len(f.W.Requests)), "test", f.Now, kind, []string{"main"})
+	op := operation.New(fmt.Sprintf("r%d", len(f.W.Operations)), "test", f.Now, kind, []string{"main"})
 	op.Rotation = how
-	f.W.Requests[op.ID] = op
+	f.W.Operations[op.ID] = op
 	return op.ID
 }
 
@@ -104,12 +104,12 @@ func (f *fixture) rotate(grace time.Duration) string {
 func (f *fixture) step() operation.Step {
 	f.Now = f.Now.Add(time.Second)
 	f.W.Now = f.Now
-	s, due := kinds.All().Next(f.W, operation.Options{Secrets: f, Certifier: &f.signer, ID: func() string { return fmt.Sprintf("r%d", len(f.W.Requests)) }})
+	s, due := kinds.All().Next(f.W, operation.Options{Secrets: f, Certifier: &f.signer, ID: func() string { return fmt.Sprintf("r%d", len(f.W.Operations)) }})
 	if !due {
 		s = operation.Step{}
 	}
 	f.Take(s)
-	f.Told = append(f.Told, s.Events...)
+	f.Events = append(f.Events, s.Events...)
 	for _, sec := range s.Secrets {
 		f.secrets[sec.Group] = sec
 	}
@@ -135,7 +135,7 @@ func (f *fixture) rest(id string, phase fleet.OperationPhase, message string) fl
 			}
 		}
 	}
-	op := f.W.Requests[id]
+	op := f.W.Operations[id]
 	if op.Phase != phase || !strings.HasSuffix(op.Waits+op.Outcome, message) {
 		f.t.Fatalf("it is %s: %s%s\nwant %s: %s", op.Phase, op.Waits, op.Outcome, phase, message)
 	}

@@ -76,7 +76,7 @@ func rekey(state fleet.State, op fleet.Operation, o operation.Options) (operatio
 			return operation.Wait(op, lacking)
 		}
 		s, due := operation.Advance(state, op, fleet.OperationRunning, "")
-		s.Requests, s.Recipient = append(s.Requests, ended...), to
+		s.Operations, s.Recipient = append(s.Operations, ended...), to
 		return s, due
 	}
 	if waits := whyAhead(state, all); waits != "" {
@@ -97,7 +97,7 @@ func rekey(state fleet.State, op fleet.Operation, o operation.Options) (operatio
 		return operation.Wait(op, "waiting for "+listNames(nodes))
 	}
 	s, _ = operation.Finish(state, op, false, "all secrets are encrypted with the new key; run redfleet key drop to remove the old key from the file")
-	s.Requests = append(s.Requests, withoutMarks(state)...)
+	s.Operations = append(s.Operations, withoutMarks(state)...)
 	s.Events = append(s.Events, operation.Event(state, "", op, "all secrets are now encrypted with key "+to, op.By+" requested operation "+op.ID))
 	return s, true
 }
@@ -124,8 +124,8 @@ func reseal(state fleet.State, to string, o operation.Options) (s operation.Step
 // withoutMarks returns the completed operations, stripped of the encrypted passwords they kept for
 // an abort.
 func withoutMarks(state fleet.State) (out []fleet.Operation) {
-	for _, id := range slices.Sorted(maps.Keys(state.Requests)) {
-		if op := state.Requests[id]; op.Phase == fleet.OperationDone && (op.Marks != nil || op.Rotation.Sealed != "") {
+	for _, id := range slices.Sorted(maps.Keys(state.Operations)) {
+		if op := state.Operations[id]; op.Phase == fleet.OperationDone && (op.Marks != nil || op.Rotation.Sealed != "") {
 			op.Marks = nil
 			out = append(out, withoutPassword(op))
 		}

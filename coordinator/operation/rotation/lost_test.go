@@ -19,7 +19,7 @@ func TestAMachineWithItsOwnKeyHandsBackOnlyWhatIsSigned(t *testing.T) {
 	names := func(node string) func(*fixture, *fleet.Secret) {
 		return func(f *fixture, _ *fleet.Secret) {
 			rec := f.W.Groups["main"]
-			rec.Machines = []string{node}
+			rec.KeyNodes = []string{node}
 			f.W.Groups["main"] = rec
 		}
 	}
@@ -29,7 +29,7 @@ func TestAMachineWithItsOwnKeyHandsBackOnlyWhatIsSigned(t *testing.T) {
 	}{
 		"another has one":      {names("n1"), true},
 		"listed in a record":   {names("n2"), false},
-		"listed in the secret": {func(_ *fixture, s *fleet.Secret) { s.Machines = []string{"n2"} }, false},
+		"listed in the secret": {func(_ *fixture, s *fleet.Secret) { s.KeyNodes = []string{"n2"} }, false},
 		"self-reported": {func(f *fixture, _ *fleet.Secret) {
 			r := f.W.Reports["n2"]
 			r.Report.OwnKey = true

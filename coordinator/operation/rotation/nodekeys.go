@@ -33,8 +33,8 @@ func nodesWithKey(state fleet.State, nodes, named []string) []string {
 	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !state.Reports[node].Report.OwnKey && !slices.Contains(named, node) })
 }
 
-// Machines returns the nodes for whose node keys a new group's secret is encrypted, or nil.
-func Machines(state fleet.State, group string) []string {
+// KeyNodes returns the nodes for whose node keys a new group's secret is encrypted, or nil.
+func KeyNodes(state fleet.State, group string) []string {
 	g, _ := state.Spec.Spec.Group(group)
 	return slices.Compact(slices.Sorted(slices.Values(nodesWithKey(state, slices.Concat(g.Nodes, g.Sentinel.Nodes), nil))))
 }
@@ -44,7 +44,7 @@ func Machines(state fleet.State, group string) []string {
 func Unready(state fleet.State, nodes []string) (groups []string) {
 	for _, i := range instances(state, all) {
 		rec := state.Groups[i.goal.Group]
-		if slices.Contains(nodes, i.node) && !state.Reports[i.node].Report.OwnKey && (!slices.Contains(rec.Machines, i.node) || i.seen.SecretVersion < rec.CredentialsVersion) {
+		if slices.Contains(nodes, i.node) && !state.Reports[i.node].Report.OwnKey && (!slices.Contains(rec.KeyNodes, i.node) || i.seen.SecretVersion < rec.CredentialsVersion) {
 			groups = append(groups, i.goal.Group)
 		}
 	}
@@ -56,7 +56,7 @@ func Unready(state fleet.State, nodes []string) (groups []string) {
 // group record.
 func hasNodeKey(state fleet.State, node string) bool {
 	for _, rec := range state.Groups {
-		if slices.Contains(rec.Machines, node) {
+		if slices.Contains(rec.KeyNodes, node) {
 			return true
 		}
 	}
@@ -71,7 +71,7 @@ func AnyOwnKey(state fleet.State) bool {
 		}
 	}
 	for _, rec := range state.Groups {
-		if len(rec.Machines) > 0 {
+		if len(rec.KeyNodes) > 0 {
 			return true
 		}
 	}
@@ -88,7 +88,7 @@ func sealForMembers(state fleet.State, o operation.Options, about []string) (s o
 	of := members(state)
 	for _, group := range slices.Sorted(maps.Keys(state.Groups)) {
 		rec := state.Groups[group]
-		if s.Full() || slices.Equal(rec.Machines, nodesWithKey(state, of[group], slices.Concat(rec.Machines, about))) {
+		if s.Full() || slices.Equal(rec.KeyNodes, nodesWithKey(state, of[group], slices.Concat(rec.KeyNodes, about))) {
 			continue
 		}
 		if lost := whyAhead(state, only(group)); lost != "" {
@@ -100,13 +100,13 @@ func sealForMembers(state fleet.State, o operation.Options, about []string) (s o
 			waits = err.Error()
 			continue
 		}
-		wanted := nodesWithKey(state, of[group], slices.Concat(sec.Machines, about))
-		if slices.Equal(wanted, sec.Machines) { // the secret was created with these recipients
-			rec.Machines = wanted
+		wanted := nodesWithKey(state, of[group], slices.Concat(sec.KeyNodes, about))
+		if slices.Equal(wanted, sec.KeyNodes) { // the secret was created with these recipients
+			rec.KeyNodes = wanted
 			s.Groups = append(s.Groups, rec)
 			continue
 		}
-		sec.Machines = wanted
+		sec.KeyNodes = wanted
 		if sec, err = o.Secrets.Reseal(sec, sec.Recipient); err != nil {
 			waits = err.Error()
 			continue
@@ -127,7 +127,7 @@ func startSealing(state fleet.State, o operation.Options) (operation.Step, bool)
 	}
 	if len(groups) > 0 {
 		begun, _ := operation.Advance(state, operation.New(o.ID(), "the coordinator", state.Now, fleet.OperationNodeKeys, groups), fleet.OperationRunning, "")
-		s.Requests = begun.Requests
+		s.Operations = begun.Operations
 	}
 	return s, len(s.Groups) > 0
 }
@@ -138,7 +138,7 @@ func prepare(state fleet.State, op fleet.Operation, o operation.Options) (operat
 	if !operation.Begun(op) {
 		return operation.Advance(state, op, fleet.OperationRunning, "")
 	}
-	nodes := op.Rotation.Machines
+	nodes := op.Rotation.KeyNodes
 	s, waits := sealForMembers(state, o, nodes)
 	if len(s.Groups) > 0 {
 		return s, true
@@ -159,8 +159,8 @@ func prepare(state fleet.State, op fleet.Operation, o operation.Options) (operat
 }
 
 func describeNodeKeys(op fleet.Operation) string {
-	if len(op.Rotation.Machines) == 0 {
+	if len(op.Rotation.KeyNodes) == 0 {
 		return "encryption of secrets for the current nodes of each group"
 	}
-	return "encryption of secrets for the node keys of " + listNames(op.Rotation.Machines)
+	return "encryption of secrets for the node keys of " + listNames(op.Rotation.KeyNodes)
 }

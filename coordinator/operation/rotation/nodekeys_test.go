@@ -14,8 +14,8 @@ func (f *fixture) sealedFor(version int, nodes ...string) {
 		f.step()
 	}
 	sec, rec := f.secrets["main"], f.W.Groups["main"]
-	if sec.Version != version || sec.Changed != 0 || !slices.Equal(sec.Machines, nodes) || !slices.Equal(rec.Machines, nodes) || rec.CredentialsVersion != version {
-		f.t.Fatalf("the secret is %+v, the record has %v; want version %d for %v", sec, rec.Machines, version, nodes)
+	if sec.Version != version || sec.Changed != 0 || !slices.Equal(sec.KeyNodes, nodes) || !slices.Equal(rec.KeyNodes, nodes) || rec.CredentialsVersion != version {
+		f.t.Fatalf("the secret is %+v, the record has %v; want version %d for %v", sec, rec.KeyNodes, version, nodes)
 	}
 }
 
@@ -28,7 +28,7 @@ func TestSecretsFollowTheMachines(t *testing.T) {
 	f.edit = func(r *fleet.Report) { r.OwnKey = r.Node == "n2" || r.Node == "n9" }
 	f.stuck["n3"] = true
 	f.sealedFor(2, "n2")
-	if got := rotation.Machines(f.W, "main"); !slices.Equal(got, []string{"n2"}) {
+	if got := rotation.KeyNodes(f.W, "main"); !slices.Equal(got, []string{"n2"}) {
 		t.Errorf("a new group is sealed for %v", got)
 	}
 	f.rest("r0", fleet.OperationRunning, "waiting for n3")
@@ -40,8 +40,8 @@ func TestSecretsFollowTheMachines(t *testing.T) {
 	f.sealedFor(2, "n2")
 
 	sec := f.secrets["main"] // as if n9 had been a member
-	sec.Machines = []string{"n2", "n9"}
-	rec.Machines = sec.Machines
+	sec.KeyNodes = []string{"n2", "n9"}
+	rec.KeyNodes = sec.KeyNodes
 	f.secrets["main"], f.W.Groups["main"], f.keys = sec, rec, nil
 	if s := f.step(); len(s.Groups) > 0 {
 		t.Error("a coordinator without the key makes a step")
@@ -58,7 +58,7 @@ func TestANodeIsPreparedForItsOwnKey(t *testing.T) {
 		t.Errorf("unready: %v", got)
 	}
 	f.stuck["n1"] = true
-	id := f.ask(fleet.OperationNodeKeys, fleet.Rotation{Machines: nodes})
+	id := f.ask(fleet.OperationNodeKeys, fleet.Rotation{KeyNodes: nodes})
 	f.rest(id, fleet.OperationRunning, "waiting for n1")
 	f.stuck["n1"] = false
 	f.rest(id, fleet.OperationDone, "the node keys of n1, n9")
@@ -85,8 +85,8 @@ func TestAMemberThatTheSpecDoesNotName(t *testing.T) {
 		c.edit(&g)
 		f.W.Goals["n9"] = fleet.Goal{Node: "n9", Instances: []fleet.InstanceGoal{g}}
 		f.W.Reports["n9"] = fleet.ReportRecord{Alive: true, Report: fleet.Report{Node: "n9", OwnKey: true}}
-		if f.step(); !slices.Equal(f.secrets["main"].Machines, c.want) {
-			t.Errorf("%s: sealed for %v", name, f.secrets["main"].Machines)
+		if f.step(); !slices.Equal(f.secrets["main"].KeyNodes, c.want) {
+			t.Errorf("%s: sealed for %v", name, f.secrets["main"].KeyNodes)
 		}
 	}
 }
@@ -98,7 +98,7 @@ func TestAnyOwnKey(t *testing.T) {
 		recorded []string
 		want     bool
 	}{{false, nil, false}, {true, nil, true}, {false, []string{"n1"}, true}} {
-		state := fleet.State{Reports: map[string]fleet.ReportRecord{"n1": {Report: fleet.Report{OwnKey: c.reported}}}, Groups: map[string]fleet.Group{"main": {Machines: c.recorded}}}
+		state := fleet.State{Reports: map[string]fleet.ReportRecord{"n1": {Report: fleet.Report{OwnKey: c.reported}}}, Groups: map[string]fleet.Group{"main": {KeyNodes: c.recorded}}}
 		if rotation.AnyOwnKey(state) != c.want {
 			t.Errorf("%+v", c)
 		}

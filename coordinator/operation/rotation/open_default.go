@@ -24,7 +24,7 @@ func closeDefault(state fleet.State, op fleet.Operation, sec fleet.Secret, o ope
 	s, due := change(state, op, fleet.OperationApplying, sec)
 	rotate := operation.New(o.ID(), op.By, state.Now, fleet.OperationRotate, op.Groups)
 	rotate.Rotation.Without = op.Rotation.Without
-	s.Requests = append(s.Requests, rotate)
+	s.Operations = append(s.Operations, rotate)
 	s.Events = append(s.Events, operation.Event(state, sec.Group, op, "the servers of group "+sec.Group+" now require a password",
 		"operation "+rotate.ID+" replaces the group's password, which any client could read before"))
 	return s, due

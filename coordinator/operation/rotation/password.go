@@ -36,15 +36,15 @@ const watchDuration = 5 * time.Second
 func Kinds() operation.Kinds {
 	phases := []fleet.OperationPhase{fleet.OperationAccepting, fleet.OperationSwitching, fleet.OperationGrace, fleet.OperationClosing, fleet.OperationWatching}
 	return operation.Kinds{usersKind(), {
-		Name: fleet.OperationRotate, Next: next, Own: recoverLostState, Words: describe, KeepsSpec: true, Phases: phases,
+		Name: fleet.OperationRotate, Next: next, Own: recoverLostState, Describe: describe, KeepsSpec: true, Phases: phases,
 	}, {
-		Name: fleet.OperationRotateUser, Next: next, Words: describe, KeepsSpec: true, Phases: phases,
+		Name: fleet.OperationRotateUser, Next: next, Describe: describe, KeepsSpec: true, Phases: phases,
 	}, {
 		Name: fleet.OperationRekey, Next: rekey, KeepsSpec: true, Phases: []fleet.OperationPhase{fleet.OperationRunning},
-		Words: func(op fleet.Operation) string { return "fleet key rotation to " + op.Rotation.Recipient },
+		Describe: func(op fleet.Operation) string { return "fleet key rotation to " + op.Rotation.Recipient },
 	}, {
 		Name: fleet.OperationNodeKeys, Next: prepare, Own: startSealing, KeepsSpec: true, Phases: []fleet.OperationPhase{fleet.OperationRunning},
-		Words: describeNodeKeys,
+		Describe: describeNodeKeys,
 	}}
 }
 
@@ -134,10 +134,10 @@ func begin(state fleet.State, op fleet.Operation, whole fleet.Secret, o operatio
 		sec.Next, sec.Former, sec.Back = "", sec.Next, true
 		s, _ = change(state, op, fleet.OperationSwitching, whole.WithUser(op.Rotation.User, sec))
 	default:
-		s.Requests[0].Rotation.Back = sec.Back
+		s.Operations[0].Rotation.Back = sec.Back
 	}
-	s.Requests = append(s.Requests, ended...)
-	s.Events = append(s.Events, operation.Event(state, sec.Group, op, describe(s.Requests[0])+" started", op.By+" requested operation "+op.ID))
+	s.Operations = append(s.Operations, ended...)
+	s.Events = append(s.Events, operation.Event(state, sec.Group, op, describe(s.Operations[0])+" started", op.By+" requested operation "+op.ID))
 	return s, true
 }
 
@@ -169,7 +169,7 @@ func takeOver(state fleet.State, op fleet.Operation) (_ fleet.Operation, ended [
 	for _, other := range earlierRotations(state, op.Kind, op.Groups, op.Rotation.User) {
 		op.Rotation.Without = slices.Compact(slices.Sorted(slices.Values(slices.Concat(op.Rotation.Without, other.Rotation.Without))))
 		s, _ := operation.Finish(state, other, false, "operation "+op.ID+" took over")
-		ended = append(ended, s.Requests...)
+		ended = append(ended, s.Operations...)
 	}
 	return op, ended
 }
@@ -189,7 +189,7 @@ func put(s *operation.Step, state fleet.State, sec fleet.Secret) {
 	rec.CredentialsVersion = sec.Version
 	rec.TwoPasswords = sec.Second() != ""
 	rec.UserList = sec.Users.UserList()
-	rec.Machines = sec.Machines
+	rec.KeyNodes = sec.KeyNodes
 	s.Groups, s.Secrets = append(s.Groups, rec), append(s.Secrets, sec)
 }
 

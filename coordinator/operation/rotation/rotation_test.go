@@ -25,15 +25,15 @@ func TestSteps(t *testing.T) {
 	var phases []string
 	for range 15 {
 		f.step()
-		phases = append(phases, fmt.Sprint(f.W.Requests[id].Phase, f.secrets["main"].Changed))
+		phases = append(phases, fmt.Sprint(f.W.Operations[id].Phase, f.secrets["main"].Changed))
 	}
 	want := "accepting2 switching3 grace3 grace3 grace3 closing4 watching4 watching4 watching4 watching4 watching4 done4 done4 done4 done4"
 	if got := strings.ReplaceAll(strings.Join(phases, ","), " ", ""); got != strings.ReplaceAll(want, " ", ",") {
 		t.Error(got)
 	}
 	f.wants(4, "new@k1", "", "")
-	if op := f.rest(id, fleet.OperationDone, clean); op.Refused || op.Rotation.Sealed != "" || len(f.Told) != 3 || kinds.All().Describe(op) != "password rotation for group main" {
-		t.Errorf("%+v\n%+v", op, f.Told)
+	if op := f.rest(id, fleet.OperationDone, clean); op.Refused || op.Rotation.Sealed != "" || len(f.Events) != 3 || kinds.All().Describe(op) != "password rotation for group main" {
+		t.Errorf("%+v\n%+v", op, f.Events)
 	}
 }
 
@@ -65,7 +65,7 @@ func TestWhomItWaitsFor(t *testing.T) {
 	}
 	failover := func(phase fleet.OperationPhase, kind fleet.OperationKind, group string) func(*fixture) {
 		return func(f *fixture) {
-			f.W.Requests["f"] = fleet.Operation{ID: "f", Kind: kind, Phase: phase, Groups: []string{group}, Paused: "somebody"}
+			f.W.Operations["f"] = fleet.Operation{ID: "f", Kind: kind, Phase: phase, Groups: []string{group}, Paused: "somebody"}
 		}
 	}
 	const notReporting = "not reporting; to continue without it, which loses no data: redfleet credentials finish main --without n3 --grace 1h"
@@ -141,7 +141,7 @@ func TestTakingOver(t *testing.T) {
 	f.Dead["n3"] = true
 	other := fleet.Operation{ID: "more", Kind: fleet.OperationRotate, Phase: fleet.OperationGrace, Groups: []string{"more"}, Paused: "somebody"}
 	first := f.rotate(time.Hour)
-	f.W.Requests[other.ID] = other
+	f.W.Operations[other.ID] = other
 	f.rest(first, fleet.OperationAccepting, "--grace 1h")
 	second := f.ask(fleet.OperationRotate, fleet.Rotation{Without: []string{"n3"}, Grace: hour})
 	f.step()
@@ -172,8 +172,8 @@ func TestBack(t *testing.T) {
 		f.wants(version, "old@k1", "", "new@k1")
 		f.rest(f.ask(fleet.OperationRotate, fleet.Rotation{Back: true}), fleet.OperationDone, "to remove the other one; nothing was changed")
 		id = f.ask(fleet.OperationRotate, fleet.Rotation{})
-		if f.step(); f.W.Requests[id].Phase != fleet.OperationSwitching {
-			t.Error(f.W.Requests[id].Phase)
+		if f.step(); f.W.Operations[id].Phase != fleet.OperationSwitching {
+			t.Error(f.W.Operations[id].Phase)
 		}
 		if op := f.rest(id, fleet.OperationDone, clean); kinds.All().Describe(op) != "password rollback for group main" || f.secrets["main"].Back {
 			t.Errorf("%+v", op)
@@ -201,7 +201,7 @@ func TestRefused(t *testing.T) {
 	open := func(kind fleet.OperationKind, phase fleet.OperationPhase) func(*fixture) {
 		return func(f *fixture) {
 			first(f)
-			f.W.Requests["r"] = fleet.Operation{Kind: kind, Phase: phase, Groups: []string{"main"}}
+			f.W.Operations["r"] = fleet.Operation{Kind: kind, Phase: phase, Groups: []string{"main"}}
 		}
 	}
 	for name, c := range map[string]struct {
@@ -244,7 +244,7 @@ func TestAGroupThatDoesNotServe(t *testing.T) {
 		id := f.rotate(0)
 		gone(f)
 		s, _ := kinds.All().Next(f.W, operation.Options{Secrets: f})
-		if f.Take(s); !f.W.Requests[id].Refused {
+		if f.Take(s); !f.W.Operations[id].Refused {
 			t.Errorf("%+v", s)
 		}
 		if s, due := kinds.All().Next(f.W, operation.Options{Secrets: f}); due {
@@ -262,19 +262,19 @@ func TestALostOperation(t *testing.T) {
 		for range steps + 1 {
 			f.step()
 		}
-		clear(f.W.Requests)
+		clear(f.W.Operations)
 		kept := f.secrets["main"]
 		delete(f.secrets, "main")
-		if s := f.step(); len(s.Requests) > 0 {
+		if s := f.step(); len(s.Operations) > 0 {
 			t.Errorf("without a secret: %+v", s)
 		}
 		f.secrets["main"] = kept
-		if s := f.step(); len(s.Requests) != 1 || s.Requests[0].Phase != phase {
+		if s := f.step(); len(s.Operations) != 1 || s.Operations[0].Phase != phase {
 			t.Fatalf("%+v", s)
 		}
 		f.rest("r0", fleet.OperationGrace, "UTC")
-		if f.wants(3, "new@k1", "", "old@k1"); len(f.W.Requests) != 1 {
-			t.Error(f.W.Requests)
+		if f.wants(3, "new@k1", "", "old@k1"); len(f.W.Operations) != 1 {
+			t.Error(f.W.Operations)
 		}
 	}
 }
@@ -317,10 +317,10 @@ func TestKey(t *testing.T) {
 		}
 	}
 	f.rest(f.rotate(time.Hour), fleet.OperationGrace, "UTC")
-	f.W.Requests["a"] = fleet.Operation{ID: "a", Phase: fleet.OperationDone, Marks: &fleet.SpecEntries{}}
-	f.W.Requests["b"] = fleet.Operation{ID: "b", Phase: fleet.OperationDone, Rotation: fleet.Rotation{Sealed: "aborted@k1"}}
-	f.W.Requests["c"] = fleet.Operation{ID: "c", Phase: fleet.OperationPending, Marks: &fleet.SpecEntries{}, Halted: true, Kind: fleet.OperationRollout}
-	f.W.Requests["d"] = fleet.Operation{ID: "d", Phase: fleet.OperationDone}
+	f.W.Operations["a"] = fleet.Operation{ID: "a", Phase: fleet.OperationDone, Marks: &fleet.SpecEntries{}}
+	f.W.Operations["b"] = fleet.Operation{ID: "b", Phase: fleet.OperationDone, Rotation: fleet.Rotation{Sealed: "aborted@k1"}}
+	f.W.Operations["c"] = fleet.Operation{ID: "c", Phase: fleet.OperationPending, Marks: &fleet.SpecEntries{}, Halted: true, Kind: fleet.OperationRollout}
+	f.W.Operations["d"] = fleet.Operation{ID: "d", Phase: fleet.OperationDone}
 	f.keys, f.stuck["n2"] = []string{"k1"}, true
 	f.edit = func(r *fleet.Report) { r.Keys = r.Keys[:1] }
 	id := f.ask(fleet.OperationRekey, fleet.Rotation{Recipient: "k2"})
@@ -341,13 +341,13 @@ func TestKey(t *testing.T) {
 	}
 	second := operation.New("s", "test", f.Now, fleet.OperationRekey, []string{"main", "more"})
 	second.Rotation = fleet.Rotation{Recipient: "k2", Without: []string{"n2"}}
-	f.W.Requests["s"] = second
+	f.W.Operations["s"] = second
 	f.step()
-	if s := f.step(); len(s.Requests) != 3 || len(s.Events) != 1 || !strings.HasSuffix(kinds.All().Describe(second), "k2") {
+	if s := f.step(); len(s.Operations) != 3 || len(s.Events) != 1 || !strings.HasSuffix(kinds.All().Describe(second), "k2") {
 		t.Errorf("%+v", s)
 	}
 	f.rest(id, fleet.OperationDone, "took over")
-	if r := f.W.Requests; r["s"].Refused || r["a"].Marks != nil || r["b"].Rotation.Sealed != "" || r["c"].Marks == nil {
+	if r := f.W.Operations; r["s"].Refused || r["a"].Marks != nil || r["b"].Rotation.Sealed != "" || r["c"].Marks == nil {
 		t.Errorf("%+v", r)
 	}
 	f.W.Control.Recipient = "k1"

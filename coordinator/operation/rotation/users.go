@@ -19,7 +19,7 @@ const maxRemovedUsers = 5 * fleet.MaxUsers
 func usersKind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationUsers, Phases: []fleet.OperationPhase{fleet.OperationValidating, fleet.OperationApplying}, Next: nextUsers, Undo: fleet.GroupSpec.WithUsersOf,
-		Words: func(op fleet.Operation) string {
+		Describe: func(op fleet.Operation) string {
 			return "user update for group " + strings.Join(op.Groups, ", ")
 		},
 	}
@@ -64,7 +64,7 @@ func nextUsers(state fleet.State, op fleet.Operation, o operation.Options) (oper
 		put(&s, state, sec)
 		for _, other := range earlierRotations(state, op.Kind, op.Groups, "") { // a halted operation would stay open
 			ended, _ := operation.Finish(state, other, true, "operation "+op.ID+" took over")
-			s.Requests = append(s.Requests, ended.Requests...)
+			s.Operations = append(s.Operations, ended.Operations...)
 		}
 		return s, due
 	case fleet.OperationValidating:

@@ -170,7 +170,7 @@ func TestAUserIsRotatedAlone(t *testing.T) {
 	f.rest(back, fleet.OperationGrace, "UTC")
 	has(old, "new@k1")
 
-	clear(f.W.Requests) // as after a recovery
+	clear(f.W.Operations) // as after a recovery
 	f.step()
 	if op := f.rest("r0", fleet.OperationGrace, "UTC"); op.Kind != fleet.OperationRotateUser || op.Rotation.User != "a" || !op.Rotation.Back {
 		t.Fatalf("%+v", op)
@@ -243,7 +243,7 @@ func TestShortestGrace(t *testing.T) {
 		how := fleet.Rotation{User: name, Sealed: "new@k1"}
 		id, seconds := f.ask(how.Kind(), how), 0
 		for range 30 {
-			if f.step(); f.W.Requests[id].Phase == fleet.OperationGrace {
+			if f.step(); f.W.Operations[id].Phase == fleet.OperationGrace {
 				seconds++
 			}
 		}

@@ -27,7 +27,7 @@ type fixture struct {
 
 func newFixture(t *testing.T, nodes, shards, replicas int) *fixture {
 	f := &fixture{t: t, state: at.HealthyCluster(nodes, shards, replicas)}
-	f.state.Requests = map[string]fleet.Operation{}
+	f.state.Operations = map[string]fleet.Operation{}
 	return f
 }
 
@@ -36,7 +36,7 @@ func (f *fixture) spec() *fleet.GroupSpec { return &f.state.Spec.Spec.Groups[0] 
 func (f *fixture) ask(id string, kind fleet.OperationKind, c fleet.ClusterOperation) {
 	op := operation.New(id, "test", f.state.Now, kind, []string{at.Group})
 	op.Cluster = c
-	f.state.Requests[id] = op
+	f.state.Operations[id] = op
 }
 
 // scale requests a shard count and, optionally, a new node list.
@@ -48,9 +48,9 @@ func (f *fixture) scale(id string, shards int, nodes ...string) {
 }
 
 func (f *fixture) edit(id string, edit func(*fleet.Operation)) {
-	op := f.state.Requests[id]
+	op := f.state.Operations[id]
 	edit(&op)
-	f.state.Requests[id] = op
+	f.state.Operations[id] = op
 }
 
 // step applies the next step and reports whether one was due.
@@ -60,7 +60,7 @@ func (f *fixture) step() bool {
 	switchover := shardfailover.Kind()
 	switchover.Own = nil
 	kinds := append(scaling.Kinds(), switchover)
-	s, due := kinds.Next(f.state, operation.Options{ID: func() string { return "s" + fmt.Sprint(len(f.state.Requests)) }, Job: func(op fleet.Operation) (*operation.Done, bool) {
+	s, due := kinds.Next(f.state, operation.Options{ID: func() string { return "s" + fmt.Sprint(len(f.state.Operations)) }, Job: func(op fleet.Operation) (*operation.Done, bool) {
 		if f.done != nil && f.job.For.ID == op.ID && f.job.For.Cluster.Round == op.Cluster.Round {
 			return f.done, false
 		}
@@ -72,8 +72,8 @@ func (f *fixture) step() bool {
 	if !due {
 		return false
 	}
-	for _, op := range s.Requests {
-		f.state.Requests[op.ID] = op
+	for _, op := range s.Operations {
+		f.state.Operations[op.ID] = op
 	}
 	for _, g := range s.Groups {
 		f.state.Groups[g.Name] = g
@@ -93,10 +93,10 @@ func (f *fixture) is(id, want string) {
 	f.t.Helper()
 	for n := 0; f.step(); n++ {
 		if n > 20 {
-			f.t.Fatalf("no end of steps: %+v", f.state.Requests)
+			f.t.Fatalf("no end of steps: %+v", f.state.Operations)
 		}
 	}
-	op := f.state.Requests[id]
+	op := f.state.Operations[id]
 	got := fmt.Sprintf("%s: %s%s", op.Phase, op.Waits, op.Outcome)
 	if f.job != nil && f.done == nil {
 		member, _, _ := at.Layout(f.state).Member(f.job.To)

@@ -74,7 +74,7 @@ func (ru run) applyJobResult(done operation.Done) (operation.Step, bool) {
 	case done.Task == operation.TaskProveEmpty:
 		return ru.removeMembers(ru.leavers(func(s health.Shard) bool { return s.Leaves }))
 	}
-	return operation.Step{Requests: []fleet.Operation{ru.op}}, true
+	return operation.Step{Operations: []fleet.Operation{ru.op}}, true
 }
 
 // move moves the slots and calls then once the reports, on which later steps rely, show the result.

@@ -38,7 +38,7 @@ func (ru run) beforeMove() (s operation.Step, due, first bool) {
 	case possible:
 		s, due = ru.afterCopiesGate(switchover.Cluster.Shards[0], switchover.To, func(ru run) (operation.Step, bool) {
 			switchover.ID = ru.o.ID()
-			return operation.Step{Requests: []fleet.Operation{ru.op, switchover}}, true
+			return operation.Step{Operations: []fleet.Operation{ru.op, switchover}}, true
 		})
 	default:
 		s, due = ru.wait(fmt.Sprintf("waiting until shard %d can switch over to %s, so that no node has half of the masters", switchover.Cluster.Shards[0], switchover.To))
@@ -63,7 +63,7 @@ func (ru run) awaitUndrain(node string) (operation.Step, bool) {
 	}
 	ru.op.AwaitsUndrain = node
 	ru.op.Waits = node + " is drained, and would get a master with slots; it continues after redfleet undrain " + node
-	return operation.Step{Requests: []fleet.Operation{ru.op}}, true
+	return operation.Step{Operations: []fleet.Operation{ru.op}}, true
 }
 
 // CanPlaceMasterOn reports whether a running scale or move could still put a master with slots on a node that was just

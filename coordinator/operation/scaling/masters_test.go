@@ -71,7 +71,7 @@ func TestDrainedNodeGetsNoMaster(t *testing.T) {
 	const waits = "n4 is drained, and would get a master with slots; it continues after redfleet undrain n4"
 	places := func(f *fixture, node string, want bool) {
 		t.Helper()
-		if op := f.state.Requests["a"]; scaling.CanPlaceMasterOn(f.state, op, node) != want {
+		if op := f.state.Operations["a"]; scaling.CanPlaceMasterOn(f.state, op, node) != want {
 			t.Fatalf("%s during %s (%s): want %t", node, op.Phase, op.Waits, want)
 		}
 	}
@@ -122,13 +122,13 @@ func TestRetriesEndInAHalt(t *testing.T) {
 		attempts int
 	}{{moving, "n1 is silent", 300}, {moving, "a transfer of keys timed out", 3}, {parting, "no votes", 20}} {
 		f, attempts := c.start(t), 0
-		for ; !f.state.Requests["a"].Halted && attempts <= c.attempts; attempts++ {
+		for ; !f.state.Operations["a"].Halted && attempts <= c.attempts; attempts++ {
 			f.end(c.err, nil)
 			f.step()
 			f.later(time.Second)
 			f.step()
 		}
-		if f.is("a", string(f.state.Requests["a"].Phase)+": halted: "+c.err+" (…"); attempts != c.attempts {
+		if f.is("a", string(f.state.Operations["a"].Phase)+": halted: "+c.err+" (…"); attempts != c.attempts {
 			t.Errorf("%s: halted after %d attempts, want %d", c.err, attempts, c.attempts)
 		}
 	}

@@ -110,7 +110,7 @@ func (v view) needsRebalance(l *fleet.Layout) bool {
 			return true
 		}
 	}
-	last := v.state.Requests[v.rec.Cluster.Request]
+	last := v.state.Operations[v.rec.Cluster.Request]
 	return len(last.Cluster.Moves) > 0 && (last.Phase == fleet.OperationJoining || last.Phase == fleet.OperationMoving)
 }
 

@@ -202,7 +202,7 @@ func TestSlotsAreEvenedWhereTheLastScaleDidNotGetToThat(t *testing.T) {
 	}{{fleet.OperationJoining, some, true}, {fleet.OperationMoving, some, true}, {fleet.OperationDone, some, false}, {fleet.OperationJoining, nil, false}} {
 		f := newFixture(t, 6, 3, 1)
 		at.MoveSlots(f.state, slotsOf("0"), 2)
-		at.Layout(f.state).Request, f.state.Requests["a"] = "a", fleet.Operation{Phase: c.phase, Cluster: fleet.ClusterOperation{Moves: c.moves}}
+		at.Layout(f.state).Request, f.state.Operations["a"] = "a", fleet.Operation{Phase: c.phase, Cluster: fleet.ClusterOperation{Moves: c.moves}}
 		if p := scaling.Scale(f.state, *f.spec()); p.Changes() != c.evens || !slices.Equal(p.Shards[0].Stay, []string{"n1:6379", "n4:6379"}) {
 			t.Errorf("%+v: %+v", c, p)
 		}

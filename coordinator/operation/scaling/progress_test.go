@@ -21,14 +21,14 @@ func TestAScaleWaitsWhileASyncAdvances(t *testing.T) {
 	for n := range 600 {
 		replica := at.At(f.state, at.ShardMember(f.state, 1, 1))
 		replica.AdvancedAt, replica.Progress = f.state.Now, &fleet.Progress{Stage: fleet.WorkSyncLoad, Percent: new(40)}
-		if attempt(); f.state.Requests["a"].Halted {
-			t.Fatalf("halted after %d attempts: %s", n+1, f.state.Requests["a"].Waits)
+		if attempt(); f.state.Operations["a"].Halted {
+			t.Fatalf("halted after %d attempts: %s", n+1, f.state.Operations["a"].Waits)
 		}
 	}
 	stalled := f.state.Now
-	for !f.state.Requests["a"].Halted {
+	for !f.state.Operations["a"].Halted {
 		if attempt(); f.state.Now.Sub(stalled) > 6*time.Minute {
-			t.Fatalf("still waiting for a stalled sync: %s", f.state.Requests["a"].Waits)
+			t.Fatalf("still waiting for a stalled sync: %s", f.state.Operations["a"].Waits)
 		}
 	}
 }
@@ -44,8 +44,8 @@ func TestAFailedStartDoesNotHaltAScaleWhileTheServerLoads(t *testing.T) {
 	f.edit("a", func(op *fleet.Operation) { op.Since = f.state.Now.Add(-time.Hour) })
 	for _, ago := range []time.Duration{time.Second, time.Minute} {
 		at.At(f.state, member).AdvancedAt = f.state.Now.Add(-ago)
-		if f.is("a", "joining: …"); f.state.Requests["a"].Halted != (ago == time.Minute) {
-			t.Errorf("last progress %s ago: %s", ago, f.state.Requests["a"].Waits)
+		if f.is("a", "joining: …"); f.state.Operations["a"].Halted != (ago == time.Minute) {
+			t.Errorf("last progress %s ago: %s", ago, f.state.Operations["a"].Waits)
 		}
 	}
 }

@@ -196,7 +196,7 @@ func (ru run) removeMembers(members []fleet.ShardMember) (operation.Step, bool) 
 	l.Shards = slices.DeleteFunc(l.Shards, func(s fleet.Shard) bool { return len(s.Members) == 0 })
 	l.Retired = l.Retired[max(0, len(l.Retired)-max(maxRetired, len(members))):]
 	ru.rec.Cluster = l
-	return operation.Step{Requests: []fleet.Operation{ru.op}, Groups: []fleet.Group{ru.rec},
+	return operation.Step{Operations: []fleet.Operation{ru.op}, Groups: []fleet.Group{ru.rec},
 		Events: []fleet.Event{operation.Event(ru.state, ru.rec.Name, ru.op, "removed from the cluster: "+health.List(names), "operation "+ru.op.ID+"; their directories are set aside")}}, true
 }
 

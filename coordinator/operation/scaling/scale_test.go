@@ -36,7 +36,7 @@ func TestScaleOut(t *testing.T) {
 	f.endMoves()
 	f.is("a", "done: cluster main has 4 shards"+onSix+"; 4096 slots moved in 2s (keys: 7)")
 	f.reportsAll("scaling cluster main to 4 shards"+onSix, "change of group main completed (operation a)")
-	if op := f.state.Requests["a"]; op.Refused || at.Layout(f.state).Request != "a" || scaling.Kinds().Describe(op) != "scaling of cluster main" {
+	if op := f.state.Operations["a"]; op.Refused || at.Layout(f.state).Request != "a" || scaling.Kinds().Describe(op) != "scaling of cluster main" {
 		t.Errorf("%+v", op)
 	}
 }
@@ -96,7 +96,7 @@ func TestScaleHaltsWhenAnInstanceDoesNotStart(t *testing.T) {
 		since := func(d time.Duration) bool {
 			f.edit("a", func(op *fleet.Operation) { op.Since = f.state.Now.Add(-d) })
 			f.is("a", "joining: …")
-			return f.state.Requests["a"].Halted
+			return f.state.Operations["a"].Halted
 		}
 		unreported := since(time.Hour)
 		f.follow()
@@ -109,7 +109,7 @@ func TestScaleHaltsWhenAnInstanceDoesNotStart(t *testing.T) {
 		}
 		at.At(f.state, member).Reason, at.At(f.state, member).Failure = c.reason, c.failure
 		if unreported || since(2*time.Minute-1) || since(2*time.Minute) != c.halts {
-			t.Errorf("%s: %+v", name, f.state.Requests["a"])
+			t.Errorf("%s: %+v", name, f.state.Operations["a"])
 		}
 	}
 }
@@ -152,7 +152,7 @@ func TestReportsHaveToShowTheMoves(t *testing.T) {
 	f.reports(1, 0).Map = "other"
 	f.is("a", waits)
 	f.reports(1, 0).Map = f.reports(2, 0).Map
-	if f.is("a", "done: cluster main has…"); f.state.Requests["a"].Cluster.Failures != 0 {
+	if f.is("a", "done: cluster main has…"); f.state.Operations["a"].Cluster.Failures != 0 {
 		t.Error("the failures of one phase count in the next")
 	}
 }
@@ -276,7 +276,7 @@ func TestANewShardLosesItsMaster(t *testing.T) {
 		for n := range at.Layout(f.state).Shards[3].Members[1:] {
 			at.At(f.state, at.ShardMember(f.state, 4, n+1)).Redis.Role = fleet.RoleReplica
 		}
-		if f.is("b", "joining: …"); !f.state.Requests["a"].Refused || at.ShardMember(f.state, 4, 0).ID != dead.ID {
+		if f.is("b", "joining: …"); !f.state.Operations["a"].Refused || at.ShardMember(f.state, 4, 0).ID != dead.ID {
 			t.Fatal("it was taken out while it may have keys of an open slot")
 		}
 		f.reports(1, 0).Open = nil
@@ -330,7 +330,7 @@ func TestItWaitsToBegin(t *testing.T) {
 	f.scale("a", 4, "n1", "n2", "n3", "n9")
 	f.is("a", "made: no agent is reporting from n9…")
 	op, spec, err := func() (fleet.Operation, fleet.SpecRecord, error) {
-		op := f.state.Requests["a"]
+		op := f.state.Operations["a"]
 		op.Before = newFixture(t, 6, 3, 1).state.Spec.Spec.Groups
 		return scaling.Kinds().Abort(f.state, op, "kim")
 	}()
@@ -338,7 +338,7 @@ func TestItWaitsToBegin(t *testing.T) {
 		t.Errorf("%+v, %v", g, err)
 	}
 	f.spec().Topology = fleet.Sentinel
-	if f.is("a", "done: group main is not a cluster…"); !f.state.Requests["a"].Refused {
+	if f.is("a", "done: group main is not a cluster…"); !f.state.Operations["a"].Refused {
 		t.Error("it is not refused")
 	}
 }
@@ -365,7 +365,7 @@ func TestMoveSlots(t *testing.T) {
 	f.ask("a", fleet.OperationReshard, moves)
 	f.reports(1, 0).Open = slotsOf("1")
 	f.is("a", "made: n1:6379 has open slots 1")
-	if _, _, err := scaling.Kinds().Abort(f.state, f.state.Requests["a"], "kim"); err != nil || scaling.Kinds().Describe(f.state.Requests["a"]) != "resharding of cluster main (11 slots)" {
+	if _, _, err := scaling.Kinds().Abort(f.state, f.state.Operations["a"], "kim"); err != nil || scaling.Kinds().Describe(f.state.Operations["a"]) != "resharding of cluster main (11 slots)" {
 		t.Error(err)
 	}
 	f.reports(1, 0).Open = nil
@@ -384,7 +384,7 @@ func TestMoveSlots(t *testing.T) {
 	f.is("b", "done: cluster main has the requested slot assignment; 11 slots moved in 2s (keys: 7)")
 	at.MoveSlots(f.state, slotsOf("3"), 3)
 	f.ask("c", fleet.OperationReshard, moves)
-	if f.is("c", "done: slots 3 have changed owner; run the command again"); !f.state.Requests["c"].Refused {
+	if f.is("c", "done: slots 3 have changed owner; run the command again"); !f.state.Operations["c"].Refused {
 		t.Error("it is not refused")
 	}
 }
@@ -400,7 +400,7 @@ func TestMovesThatAreStuckGiveWay(t *testing.T) {
 	f.end("", nil)
 	f.is("a", "moving: 0 of 10 slots [move]")
 	f.end("n2 is silent", nil)
-	if f.is("a", gave); !f.state.Requests["a"].Refused {
+	if f.is("a", gave); !f.state.Operations["a"].Refused {
 		t.Error("it is not refused")
 	}
 

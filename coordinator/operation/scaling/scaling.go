@@ -18,12 +18,12 @@ func Kinds() operation.Kinds {
 	return operation.Kinds{{
 		Name: fleet.OperationScale, Phases: []fleet.OperationPhase{fleet.OperationJoining, fleet.OperationMoving, fleet.OperationRemoving},
 		Next: ofCluster(run.scale), Inherits: true, Undo: fleet.GroupSpec.WithSizeOf,
-		Words: func(op fleet.Operation) string {
+		Describe: func(op fleet.Operation) string {
 			return "scaling of cluster " + strings.Join(op.Groups, ", ")
 		},
 	}, {
 		Name: fleet.OperationReshard, Phases: []fleet.OperationPhase{fleet.OperationMoving}, Next: ofCluster(run.reshard), KeepsSpec: true,
-		Words: func(op fleet.Operation) string {
+		Describe: func(op fleet.Operation) string {
 			return fmt.Sprintf("resharding of cluster %s (%s)", strings.Join(op.Groups, ", "), health.Count(Count(op.Cluster.Moves), "slot"))
 		},
 	}}
@@ -68,7 +68,7 @@ func (ru run) begin(phase fleet.OperationPhase, ends ...fleet.OperationKind) ope
 		for _, other := range ru.others(kind) {
 			if operation.Begun(other) {
 				ended, _ := operation.Finish(ru.state, other, true, "operation "+ru.op.ID+" took over")
-				s.Requests = append(s.Requests, ended.Requests...)
+				s.Operations = append(s.Operations, ended.Operations...)
 			}
 		}
 	}

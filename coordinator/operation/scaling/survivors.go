@@ -115,7 +115,7 @@ func (s *search) place(needs []need, ownZone bool) bool {
 		}
 		had := s.reserved[node.Name]
 		sizes := append(slices.Clip(had), needs[0].size)
-		if why := cmp.Or(s.whyUnfit(node), whyNoRoom(s.state, node.Name, sizes)); why != "" {
+		if why := cmp.Or(s.whyUnfit(node), whyNoMemory(s.state, node.Name, sizes)); why != "" {
 			unfit = append(unfit, node.Name+" "+why)
 			continue
 		}

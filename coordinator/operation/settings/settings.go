@@ -25,7 +25,7 @@ func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationSettings, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: next, Brief: true, Limit: applyTimeout,
 		Undo: fleet.GroupSpec.WithSettingsOf,
-		Words: func(op fleet.Operation) string {
+		Describe: func(op fleet.Operation) string {
 			return "new settings for " + strings.Join(op.Groups, ", ")
 		},
 	}
@@ -52,7 +52,7 @@ func leaveToRollout(state fleet.State, op fleet.Operation) (operation.Step, bool
 		return operation.Finish(state, op, false, "the rollout of "+strings.Join(op.Groups, ", ")+" will apply these settings")
 	}
 	op.Groups = rest
-	return operation.Step{Requests: []fleet.Operation{op}}, true
+	return operation.Step{Operations: []fleet.Operation{op}}, true
 }
 
 // serving splits the request's groups into those that are serving and those that were removed or

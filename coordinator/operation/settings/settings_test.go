@@ -26,15 +26,15 @@ func changing(t *testing.T, was, will string) *operationtest.Fleet {
 	}
 	f.W.Now = f.Now
 	f.W.Spec.Spec.Groups[0].Config = fleet.Directives{"maxmemory": {will}}
-	f.W.Requests["r0"] = operation.New("r0", "test", f.Now, fleet.OperationSettings, []string{assesstest.Group})
+	f.W.Operations["r0"] = operation.New("r0", "test", f.Now, fleet.OperationSettings, []string{assesstest.Group})
 	return f
 }
 
 // withOneThatIsGone adds a removed group to the operation.
 func withOneThatIsGone(f *operationtest.Fleet) {
-	op := f.W.Requests["r0"]
+	op := f.W.Operations["r0"]
 	op.Groups = []string{"gone", assesstest.Group}
-	f.W.Requests["r0"] = op
+	f.W.Operations["r0"] = op
 }
 
 // TestSettingsAreAskedFor checks that only a serving group's record gets the new settings. The
@@ -55,7 +55,7 @@ func TestSettingsAreAskedFor(t *testing.T) {
 		"it was removed since":      {was: "1gb", will: "2gb", edit: func(f *operationtest.Fleet) { delete(f.W.Groups, assesstest.Group) }, refused: true},
 		"the spec names it no more": {was: "1gb", will: "2gb", edit: func(f *operationtest.Fleet) { f.W.Spec.Spec.Groups = nil }, refused: true},
 		"another request goes first": {was: "1gb", will: "2gb", edit: func(f *operationtest.Fleet) {
-			f.W.Requests["a"] = fleet.Operation{ID: "a", Kind: fleet.OperationReplace, Node: "n3", Phase: fleet.OperationForgetting}
+			f.W.Operations["a"] = fleet.Operation{ID: "a", Kind: fleet.OperationReplace, Node: "n3", Phase: fleet.OperationForgetting}
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -64,17 +64,17 @@ func TestSettingsAreAskedFor(t *testing.T) {
 				tc.edit(f)
 			}
 			s, due := f.Next(operation.Options{})
-			if !due || len(s.Requests) != 1 || s.Requests[0].ID != "r0" {
+			if !due || len(s.Operations) != 1 || s.Operations[0].ID != "r0" {
 				t.Fatalf("the step is %+v", s)
 			}
 			if tc.refused {
-				if op := s.Requests[0]; len(s.Groups) > 0 || !op.Refused || !strings.Contains(op.Outcome, "nothing was changed") {
+				if op := s.Operations[0]; len(s.Groups) > 0 || !op.Refused || !strings.Contains(op.Outcome, "nothing was changed") {
 					t.Errorf("the step is %+v", s)
 				}
 				return
 			}
 			want := &fleet.Settings{Change: 1, Request: "r0", Config: fleet.Directives{"maxmemory": {tc.will}}, MasterFirst: tc.masterFirst}
-			if len(s.Groups) != 1 || s.Requests[0].Phase != fleet.OperationRunning {
+			if len(s.Groups) != 1 || s.Operations[0].Phase != fleet.OperationRunning {
 				t.Fatalf("the step is %+v", s)
 			}
 			if d := cmp.Diff(want, s.Groups[0].Settings); d != "" {
@@ -185,10 +185,10 @@ func TestWhoHasTheSettings(t *testing.T) {
 			}
 			tc.edit(f)
 			s, due := f.Next(operation.Options{})
-			if !due || len(s.Requests) != 1 {
+			if !due || len(s.Operations) != 1 {
 				t.Fatalf("the step is %+v", s)
 			}
-			op := s.Requests[0]
+			op := s.Operations[0]
 			if tc.waits != "" {
 				if op.Phase == fleet.OperationDone || op.Waits != tc.waits {
 					t.Errorf("the request is %+v", op)
@@ -223,10 +223,10 @@ func TestSettingsAlongsideARollout(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := changing(t, "1gb", "2gb")
-			f.W.Requests["r0"] = fleet.Operation{ID: "r0", Kind: fleet.OperationSettings, Phase: tc.phase, Groups: tc.groups}
-			f.W.Requests["r1"] = operation.New("r1", "test", f.Now, fleet.OperationRollout, []string{"main"})
+			f.W.Operations["r0"] = fleet.Operation{ID: "r0", Kind: fleet.OperationSettings, Phase: tc.phase, Groups: tc.groups}
+			f.W.Operations["r1"] = operation.New("r1", "test", f.Now, fleet.OperationRollout, []string{"main"})
 			s, _ := f.Next(operation.Options{})
-			if op := s.Requests[0]; op.ID != "r0" || op.Phase != tc.then || op.Refused || !slices.Equal(op.Groups, tc.left) || len(s.Groups) > 0 {
+			if op := s.Operations[0]; op.ID != "r0" || op.Phase != tc.then || op.Refused || !slices.Equal(op.Groups, tc.left) || len(s.Groups) > 0 {
 				t.Errorf("%+v", s)
 			}
 		})
@@ -239,10 +239,10 @@ func TestServerRefusesItsAgent(t *testing.T) {
 	i := assesstest.Redis(f.W, "n2")
 	i.State, i.Redis, i.ErrorReply = fleet.Held, nil, "WRONGPASS"
 	assesstest.EditGroup(f.W, func(g *fleet.Group) { g.Settings = &fleet.Settings{Change: 1, Request: "r0"} })
-	op := f.W.Requests["r0"]
+	op := f.W.Operations["r0"]
 	op.Phase = fleet.OperationRunning
 	step, _ := settings.Kind().Next(f.W, op, operation.Options{Late: true})
-	if op = step.Requests[0]; !op.Refused || !strings.Contains(op.Outcome, "on n2: its password was changed manually") {
+	if op = step.Operations[0]; !op.Refused || !strings.Contains(op.Outcome, "on n2: its password was changed manually") {
 		t.Errorf("%+v", op)
 	}
 }

@@ -39,7 +39,7 @@ func TestTurningOnSynchronousWaitsForItsEffect(t *testing.T) {
 		assesstest.Redis(f.W, "n1").Redis.InSync = &fleet.InSyncReport{Members: tc.members, Starting: tc.starting}
 		f.W.Now = f.W.Now.Add(tc.after)
 		s, _ = f.Next(operation.Options{})
-		if op := s.Requests[0]; (op.Phase == fleet.OperationDone) != (tc.waits == "") || op.Refused != (tc.fails != "") ||
+		if op := s.Operations[0]; (op.Phase == fleet.OperationDone) != (tc.waits == "") || op.Refused != (tc.fails != "") ||
 			!strings.Contains(op.Waits, tc.waits) || !strings.Contains(op.Outcome, tc.fails) {
 			t.Errorf("%s: %+v", name, op)
 		}

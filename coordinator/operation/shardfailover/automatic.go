@@ -33,7 +33,7 @@ func startAutomatic(state fleet.State, o operation.Options) (operation.Step, boo
 		}
 		if op, due := c.forStoppingMaster(); due {
 			op.ID = o.ID()
-			return operation.Step{Requests: []fleet.Operation{op}}, true
+			return operation.Step{Operations: []fleet.Operation{op}}, true
 		}
 		if op, due := c.forSpreading(); due {
 			if s, due := c.startSpreading(op, o); due {
@@ -61,7 +61,7 @@ func (c Cluster) startSpreading(op fleet.Operation, o operation.Options) (operat
 		return operation.Step{}, false
 	case copies.Open:
 		op.ID = o.ID()
-		return operation.Step{Requests: []fleet.Operation{op}}, true
+		return operation.Step{Operations: []fleet.Operation{op}}, true
 	default:
 		op.ID = o.ID()
 		move := Move{Shard: s.Number, Error: why}
@@ -74,7 +74,7 @@ func (c Cluster) startSpreading(op fleet.Operation, o operation.Options) (operat
 
 // pastSwitchovers returns the cluster's switchovers, oldest first.
 func (c Cluster) pastSwitchovers() (list []fleet.Operation) {
-	for _, op := range c.state.Requests {
+	for _, op := range c.state.Operations {
 		if op.Kind == fleet.OperationShardFailover && slices.Contains(op.Groups, c.Spec.Name) {
 			list = append(list, op)
 		}

@@ -12,9 +12,9 @@ import (
 
 // was adds a failover that ended some time ago.
 func (f *fixture) was(by string, refused bool, ago time.Duration, moves ...Move) {
-	op := with(New(fmt.Sprintf("%02d", len(f.Requests)), by, f.Now, at.Group), moves)
+	op := with(New(fmt.Sprintf("%02d", len(f.Operations)), by, f.Now, at.Group), moves)
 	op.Phase, op.Refused, op.Since = fleet.OperationDone, refused, f.Now.Add(-ago)
-	f.Requests[op.ID] = op
+	f.Operations[op.ID] = op
 }
 
 func (f *fixture) open(op fleet.Operation) {
@@ -22,7 +22,7 @@ func (f *fixture) open(op fleet.Operation) {
 		op.Groups = []string{at.Group}
 	}
 	op.ID, op.Phase = "open", fleet.OperationRunning
-	f.Requests[op.ID] = op
+	f.Operations[op.ID] = op
 }
 
 func (f *fixture) own() string {
@@ -31,7 +31,7 @@ func (f *fixture) own() string {
 	if !due {
 		return ""
 	}
-	op := s.Requests[0]
+	op := s.Operations[0]
 	return fmt.Sprintf("%s %v %s>%s", op.ID, op.Cluster.Shards, op.Node, op.To)
 }
 
@@ -85,9 +85,9 @@ func TestApart(t *testing.T) {
 		{failed(5, time.Hour), ""},
 		{func(f *fixture) { // the first four attempts were pruned
 			f.was(fleet.BySpreadMasters, true, time.Hour)
-			last := f.Requests["00"]
+			last := f.Operations["00"]
 			last.Cluster.Failures = 4
-			f.Requests["00"] = last
+			f.Operations["00"] = last
 		}, ""},
 		{func(f *fixture) { failed(4, time.Hour)(f); f.was("ann", true, time.Hour) }, back},
 		{func(f *fixture) { failed(5, time.Hour)(f); f.was("ann", false, time.Hour) }, back},
@@ -124,9 +124,9 @@ func TestAMasterThatKeepsFailingReturnsEverLater(t *testing.T) {
 		f.move(1, 1)
 		for i, p := range c.history {
 			f.was(p.by, false, p.ago, Move{Shard: p.shard, Moved: true})
-			op := f.Requests[fmt.Sprintf("%02d", i)]
+			op := f.Operations[fmt.Sprintf("%02d", i)]
 			op.To = p.to
-			f.Requests[op.ID] = op
+			f.Operations[op.ID] = op
 		}
 		if got := f.own(); (got != "") != c.due {
 			t.Errorf("%s: the switchover is %q", name, got)
@@ -185,7 +185,7 @@ func TestTheLastAutomaticAttemptReportsSo(t *testing.T) {
 		op, _ := ClusterOf(f.State, at.Group).forSpreading()
 		for _, moved := range []bool{true, false} {
 			s, _ := finish(f.State, op, []Move{{Shard: 1, Moved: moved}})
-			if got := s.Requests[0].Outcome; strings.HasSuffix(got, "run redfleet failover main --shard 1 --to n1") != (attempt == maxAttempts && !moved) {
+			if got := s.Operations[0].Outcome; strings.HasSuffix(got, "run redfleet failover main --shard 1 --to n1") != (attempt == maxAttempts && !moved) {
 				t.Errorf("attempt %d: %s", attempt, got)
 			}
 		}

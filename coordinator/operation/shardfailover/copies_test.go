@@ -22,16 +22,16 @@ func TestSpreadingPromotesOnlyAnEqualCopy(t *testing.T) {
 		s, _ := startAutomatic(f.State, o)
 		return s
 	}
-	if s := after(nil); len(s.Requests) > 0 || s.Job == nil || s.Job.Comparison.Shards[0].Replicas[0].Node != "n1" {
+	if s := after(nil); len(s.Operations) > 0 || s.Job == nil || s.Job.Comparison.Shards[0].Replicas[0].Node != "n1" {
 		t.Errorf("without a comparison: %+v", s)
 	}
-	if s := after(&copies.Result{}); len(s.Requests) > 0 || s.Job != nil {
+	if s := after(&copies.Result{}); len(s.Operations) > 0 || s.Job != nil {
 		t.Errorf("during the comparison: %+v", s)
 	}
-	if op := after(&copies.Result{Ended: f.Now}).Requests[0]; op.Phase != fleet.OperationPending || op.To != "n1" {
+	if op := after(&copies.Result{Ended: f.Now}).Operations[0]; op.Phase != fleet.OperationPending || op.To != "n1" {
 		t.Errorf("with equal copies: %+v", op)
 	}
-	op := after(&copies.Result{Ended: f.Now, Replica: "n1", Differing: 1}).Requests[0]
+	op := after(&copies.Result{Ended: f.Now, Replica: "n1", Differing: 1}).Operations[0]
 	if !op.Refused || !strings.Contains(op.Outcome, "HPERSIST") || !strings.Contains(op.Outcome, "--shard 1 --to n1") {
 		t.Errorf("with a difference: %+v", op)
 	}

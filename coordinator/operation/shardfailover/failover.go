@@ -28,7 +28,7 @@ const (
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationShardFailover, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: operation.Gated(next),
-		Words: describe, Own: startAutomatic, Brief: true, KeepsSpec: true, Patience: queueTimeout,
+		Describe: describe, Own: startAutomatic, Brief: true, KeepsSpec: true, Patience: queueTimeout,
 	}
 }
 
@@ -128,7 +128,7 @@ func begin(c Cluster, op fleet.Operation, moves []Move, number int) (operation.S
 	}
 	s, due := operation.Advance(c.state, with(op, append(moves, m)), fleet.OperationRunning, "")
 	if m.Error == "" {
-		s.Job = &operation.Job{For: s.Requests[0], Task: operation.TaskFailover, To: m.ID}
+		s.Job = &operation.Job{For: s.Operations[0], Task: operation.TaskFailover, To: m.ID}
 	}
 	return s, due
 }

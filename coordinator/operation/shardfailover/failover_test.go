@@ -23,7 +23,7 @@ type fixture struct {
 
 func newFixture(replicas int) *fixture {
 	f := &fixture{State: at.HealthyCluster(3, 3, replicas)}
-	f.Requests = map[string]fleet.Operation{}
+	f.Operations = map[string]fleet.Operation{}
 	return f
 }
 
@@ -55,13 +55,13 @@ func (f *fixture) options() operation.Options {
 // step applies the next step of op, as if its phase had lasted for stood.
 func (f *fixture) step(op *fleet.Operation, unchanged time.Duration) operation.Step {
 	op.Since = f.Now.Add(-unchanged)
-	f.Requests[op.ID] = *op
+	f.Operations[op.ID] = *op
 	s, due := operation.Kinds{Kind()}.Next(f.State, f.options())
-	if f.done = nil; due != (len(s.Requests) > 0 || s.Job != nil) {
+	if f.done = nil; due != (len(s.Operations) > 0 || s.Job != nil) {
 		panic("a step that is not due, or an empty one")
 	}
-	if len(s.Requests) > 0 {
-		*op = s.Requests[0]
+	if len(s.Operations) > 0 {
+		*op = s.Operations[0]
 	}
 	return s
 }

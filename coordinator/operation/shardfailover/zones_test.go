@@ -41,7 +41,7 @@ func TestMastersAreSpreadOverZones(t *testing.T) {
 		"spread again":                {"abcbca", func(f *fixture) { f.move(3, 0) }, "", ""},
 	} {
 		f := &fixture{State: at.HealthyCluster(6, 3, 1)}
-		f.Requests = map[string]fleet.Operation{}
+		f.Operations = map[string]fleet.Operation{}
 		for i, zone := range c.zones {
 			at.Edit(f.State, fmt.Sprint("n", i+1), func(r *fleet.ReportRecord) { r.Report.Zone = strings.Trim(string(zone), ".") })
 		}

@@ -158,7 +158,7 @@ func manualConfigSet(nth int, directive, value string) injection {
 func canaryDies(t *testing.T, s *site, g *group) ([]string, remedy) {
 	s.run(t, "restart", g.name, "--soak 1h --yes")
 	s.waitState(t, func(state fleet.State) (bool, string) {
-		for _, op := range state.Requests {
+		for _, op := range state.Operations {
 			if op.Phase == fleet.OperationSoak && op.Canary.Group == g.name {
 				s.signal(t, g.server(number(op.Canary.Node)), syscall.SIGKILL)
 				return true, ""

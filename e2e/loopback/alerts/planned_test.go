@@ -77,7 +77,7 @@ func planned() stage {
 			},
 		})
 		s.waitState(t, func(state fleet.State) (bool, string) {
-			for _, op := range state.Requests {
+			for _, op := range state.Operations {
 				// An operation repeats a switchover that was refused, for example because Consul's catalog lagged.
 				if op.Refused && !op.Rotates() && op.Kind != fleet.OperationRepair && op.ParentID() == "" {
 					t.Fatalf("%s was not carried out: %s", op.Kind, op.Outcome)

@@ -218,7 +218,7 @@ func (s *site) waitState(t *testing.T, holds func(fleet.State) (bool, string)) {
 func (s *site) waitIdle(t *testing.T, g *group) {
 	t.Helper()
 	s.waitState(t, func(state fleet.State) (bool, string) {
-		for _, op := range state.Requests {
+		for _, op := range state.Operations {
 			if op.Phase != fleet.OperationDone && slices.Contains(op.Groups, g.name) {
 				return false, fmt.Sprintf("%s of %s waits for %s", op.Kind, g.name, op.Waits)
 			}

@@ -125,7 +125,7 @@ func (c *containers) restartFullCache() {
 	c.await("a replica has restarted", func() error {
 		restarted := func(m *member) bool { id := m.info("run_id"); return id != "" && !slices.Contains(before, id) }
 		if !slices.ContainsFunc(c.members, restarted) {
-			return fmt.Errorf("the operations are %+v", c.state().Requests)
+			return fmt.Errorf("the operations are %+v", c.state().Operations)
 		}
 		return nil
 	})

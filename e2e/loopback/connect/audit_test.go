@@ -36,7 +36,7 @@ func TestAuditOfReadsLong(t *testing.T) {
 	for _, a := range log.Entries {
 		args := slices.DeleteFunc(a.Args, func(arg string) bool { return strings.Contains(arg, "=/") }) // directories
 		if a.Read {
-			got = append(got, strings.TrimSpace(a.Verb+" "+strings.Join(args, " ")+" "+a.Witness))
+			got = append(got, strings.TrimSpace(a.Name+" "+strings.Join(args, " ")+" "+a.Witness))
 		}
 	}
 	if diff := cmp.Diff([]string{"cli main", "cli main --user=shop", "url main --user=shop --with-password",

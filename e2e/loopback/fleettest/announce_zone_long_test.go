@@ -89,8 +89,8 @@ func TestAnnounceZoneAcrossEnginesLong(t *testing.T) {
 	}
 	f.WaitServing(servingTimeout)
 	id := applySpec(t, f, spec(fleet.EngineSpec{Name: "valkey", Version: "9.1"}), newRollout(time.Hour, rolloutTimeout))
-	waittest.For(t, rolloutTimeout, "the canary soaks", func() bool { return f.state(t).Requests[id].Canary.Node != "" })
-	canary := nodeNumber(t, f.state(t).Requests[id].Canary.Node)
+	waittest.For(t, rolloutTimeout, "the canary soaks", func() bool { return f.state(t).Operations[id].Canary.Node != "" })
+	canary := nodeNumber(t, f.state(t).Operations[id].Canary.Node)
 	if hello := cli(t, f, canary, redisPort, "HELLO 2"); !strings.Contains(hello, "zone-a") {
 		t.Errorf("the canary announces no zone: %s", hello)
 	}

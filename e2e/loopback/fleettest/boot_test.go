@@ -96,7 +96,7 @@ func TestBootAfterAStall(t *testing.T) {
 	still, noted, maximum, rules := true, 0, 1, []string{}
 	start, err := boot.Fence(t.Context(), boot.Options{
 		Config: f.AgentConfig(master), Instance: redisID, Wait: servingTimeout,
-		Tell: func(h boot.Held) {
+		OnHeld: func(h boot.Held) {
 			if rules = append(rules, h.Rule); noted > 0 && h.Rule != "stale-answers" {
 				maximum++ // a sentinel can reply late on a busy host, which causes another start attempt
 			}
@@ -208,7 +208,7 @@ func TestBootQueriesEachPeerOnce(t *testing.T) {
 	var laterRound atomic.Bool
 	start, err := boot.Fence(t.Context(), boot.Options{
 		Config: f.AgentConfig(master), Instance: redisID, Wait: 20 * time.Second,
-		Tell: func(boot.Held) { laterRound.Store(true) },
+		OnHeld: func(boot.Held) { laterRound.Store(true) },
 		Network: &spyNetwork{dialed: func(addr string) {
 			if n := dials[addr]; n != nil && !laterRound.Load() {
 				n.Add(1)

@@ -102,7 +102,7 @@ func (c *clusterUnderChange) waitOperation(id string, cond func(fleet.Operation)
 	c.t.Helper()
 	last := ""
 	c.waitUntil(c.t, rolloutTimeout, "operation "+id+" continues", func() bool {
-		op = c.f.state(c.t).Requests[id]
+		op = c.f.state(c.t).Operations[id]
 		if now := fmt.Sprint(op.Phase, " ", op.Waits, op.Outcome); now != last {
 			last = now
 			c.t.Log(time.Now().Format(time.TimeOnly), now)
@@ -279,7 +279,7 @@ func TestClusterRotationLong(t *testing.T) {
 	c.waitOperation(id, func(op fleet.Operation) bool { return op.Phase == fleet.OperationGrace })
 	use(password)
 	c.waitOperation(submitRotation(t, f, fleet.OperationRotate, fleet.Rotation{}), func(op fleet.Operation) bool { return op.Phase == fleet.OperationWatching })
-	op := f.state(t).Requests[move.ID]
+	op := f.state(t).Operations[move.ID]
 	if op.Phase != fleet.OperationMoving {
 		t.Fatalf("the slots do not move any more: %+v", op)
 	}

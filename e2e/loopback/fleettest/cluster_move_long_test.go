@@ -323,7 +323,7 @@ func TestClusterMoveAtomicLong(t *testing.T) {
 				request, from, to := r.nextMove(200)
 				request.ByKeys = false
 				passed := map[effect.Label]int{}
-				hook, reached := moveAt(keeper.LabelSlotWhole, effect.After, func() error { return then(from, to) })
+				hook, reached := moveAt(keeper.LabelSlotAtomic, effect.After, func() error { return then(from, to) })
 				r.finish(request, func(ctx context.Context, l effect.Label, at effect.Point) error {
 					passed[l]++
 					return hook(ctx, l, at)

@@ -39,7 +39,7 @@ import (
 func waitDone(t *testing.T, f *Fleet, what string, match func(fleet.Operation) bool) (op fleet.Operation) {
 	t.Helper()
 	waittest.NoError(t, failoverTimeout, func() error {
-		all := f.state(t).Requests
+		all := f.state(t).Operations
 		for _, op = range all {
 			if op.Phase == fleet.OperationDone && match(op) {
 				return nil
@@ -78,7 +78,7 @@ func TestClusterSpreadLong(t *testing.T) {
 				kept()
 			}
 			state, _ := f.World(t.Context())
-			for _, op := range state.Requests {
+			for _, op := range state.Operations {
 				if op.Refused || n == 6 || op.Kind != fleet.OperationShardFailover {
 					t.Errorf("%s by %s: %s", op.Kind, op.By, op.Outcome)
 				}
@@ -193,7 +193,7 @@ func TestClusterAutomaticRepairLong(t *testing.T) {
 	result, err := k.Do(t.Context(), operation.Job{Task: operation.TaskRepair})
 	errtest.Must(t, err)
 	assign := repair.Act{Deed: repair.Assign, Slots: fleet.SlotsOf(16000), To: ms[2].ID}
-	if !slices.ContainsFunc(result.(repair.Result).Mended, func(f repair.Finding) bool { return reflect.DeepEqual(f.Acts, []repair.Act{assign}) }) {
+	if !slices.ContainsFunc(result.(repair.Result).Repaired, func(f repair.Finding) bool { return reflect.DeepEqual(f.Acts, []repair.Act{assign}) }) {
 		t.Errorf("slot 16000 was not reassigned to its owner: %+v", result)
 	}
 	op := repair.New(ulid.Make().String(), "a test", time.Now(), "main", fleet.RepairChoice{})

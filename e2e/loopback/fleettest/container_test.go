@@ -155,7 +155,7 @@ func TestContainers(t *testing.T) {
 		t.Error("the master did not move")
 	}
 	switchovers := 0
-	for _, op := range c.State().Requests {
+	for _, op := range c.State().Operations {
 		if op.Code == fleet.CodeUnitStopping && !op.Refused {
 			switchovers++
 		}

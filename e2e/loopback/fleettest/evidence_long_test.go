@@ -107,7 +107,7 @@ func (s *crashScenario) restartOldMaster() (asMaster bool) {
 	taken := errors.New("its port is taken")
 	start, err := boot.Fence(ctx, boot.Options{
 		Config: s.AgentConfig(s.old), Instance: redisID, Wait: failoverTimeout,
-		Tell: func(h boot.Held) {
+		OnHeld: func(h boot.Held) {
 			s.Logger("fence").Info(h.Error())
 			if h.Rule == "port-in-use" {
 				cancel(taken)

@@ -291,7 +291,7 @@ func waitNewMasterTag(t *testing.T, s *crashScenario) {
 
 // crashLabels returns the effects of an evidence-based failover, in order.
 func crashLabels() []effect.Label {
-	return []effect.Label{agent.LabelGiveUp, publish.LabelClaim, agent.LabelAsking, agent.LabelAsk, publish.LabelRelease, agent.LabelTakeUp, agent.LabelFollow, agent.LabelTell}
+	return []effect.Label{agent.LabelGiveUp, publish.LabelClaim, agent.LabelAsking, agent.LabelAsk, publish.LabelRelease, agent.LabelTakeUp, agent.LabelFollow, agent.LabelAnnounce}
 }
 
 // effectPoint is a point at which an agent is killed.

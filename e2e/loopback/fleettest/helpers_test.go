@@ -90,7 +90,7 @@ func fenceOn(t *testing.T, f *Fleet, i int, wait time.Duration) (boot.Start, err
 	t.Helper()
 	return boot.Fence(t.Context(), boot.Options{
 		Config: f.AgentConfig(i), Instance: redisID, Wait: wait,
-		Tell: func(h boot.Held) { f.Logger(fmt.Sprintf("fence n%d", i)).Info(h.Error()) },
+		OnHeld: func(h boot.Held) { f.Logger(fmt.Sprintf("fence n%d", i)).Info(h.Error()) },
 	})
 }
 

@@ -52,10 +52,10 @@ func (ir *interruptedRun) waitReshaped(t *testing.T, id string) (outcome string)
 				cliTry(t, ir.f, nodeNumber(t, node), sentinelPort, ir.f.Password(), "SENTINEL DEBUG info-period 200")
 			}
 		}
-		if now := state.Requests[id]; now.Waits != op.Waits && now.Waits != "" {
+		if now := state.Operations[id]; now.Waits != op.Waits && now.Waits != "" {
 			t.Log(time.Now().Format("04:05.0"), now.Waits)
 		}
-		op = state.Requests[id]
+		op = state.Operations[id]
 		return op.Phase == fleet.OperationDone || op.Halted
 	})
 	if op.Refused || op.Halted {

@@ -49,7 +49,7 @@ func correctSpec(t *testing.T, f *Fleet, next fleet.Spec) string {
 func isDone(t *testing.T, f *Fleet, id string) func() bool {
 	return func() bool {
 		state, err := f.World(t.Context())
-		return err == nil && state.Requests[id].Phase == fleet.OperationDone
+		return err == nil && state.Operations[id].Phase == fleet.OperationDone
 	}
 }
 

@@ -274,7 +274,7 @@ func TestReplaceInterrupted(t *testing.T) {
 	quickened := false
 	ir.waitUntil(t, 2*servingTimeout, "the request is done", func() bool {
 		state, err := f.World(t.Context())
-		if err == nil && state.Requests[id].Phase == fleet.OperationDone {
+		if err == nil && state.Operations[id].Phase == fleet.OperationDone {
 			return true
 		}
 		if quick == nil { // the new sentinel too, once it runs

@@ -45,7 +45,7 @@ func TestManualPasswordIsReverted(t *testing.T) {
 		change(commands...)
 		id := changeSettings(t, f, f.Spec(2, withoutSentinels))
 		waittest.For(t, servingTimeout, "the operation is done", isDone(t, f, id))
-		if op := f.state(t).Requests[id]; op.Refused || !strings.Contains(op.Outcome, "have their new settings") {
+		if op := f.state(t).Operations[id]; op.Refused || !strings.Contains(op.Outcome, "have their new settings") {
 			t.Errorf("after %q: %s", commands, op.Outcome)
 		}
 		repaired()

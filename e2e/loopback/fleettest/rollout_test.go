@@ -71,7 +71,7 @@ func TestRolloutHalts(t *testing.T) {
 	var op fleet.Operation
 	waittest.For(t, rolloutTimeout/3, "it halts", func() bool {
 		state, err := f.World(t.Context())
-		op = state.Requests[id]
+		op = state.Operations[id]
 		return err == nil && op.Halted
 	})
 	if t.Log(op.Waits); !strings.Contains(op.Waits, fleet.EndsAtStart) {

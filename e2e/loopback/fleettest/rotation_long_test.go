@@ -60,7 +60,7 @@ func beginRotation(t *testing.T, f *Fleet, grace fleet.Duration) (id, password s
 func rotationAt(t *testing.T, f *Fleet, id string, phase fleet.OperationPhase, waits string) func() bool {
 	last := ""
 	return func() bool {
-		op := f.state(t).Requests[id]
+		op := f.state(t).Operations[id]
 		if now := fmt.Sprint(op.Phase, " ", op.Waits, op.Outcome); now != last {
 			last = now
 			t.Log(now)
@@ -76,7 +76,7 @@ func finishRotation(t *testing.T, f *Fleet, how fleet.Rotation) fleet.Operation 
 	t.Helper()
 	id := submitRotation(t, f, fleet.OperationRotate, how)
 	waittest.For(t, rotationTimeout, "the rotation is done", rotationAt(t, f, id, fleet.OperationDone, ""))
-	return f.state(t).Requests[id]
+	return f.state(t).Operations[id]
 }
 
 // rotationClients starts 16 Sentinel writers that reconnect for each write, with the password last
@@ -216,7 +216,7 @@ func TestChangeRotationRollbackLong(t *testing.T) {
 	checkNoFailedLogins(t, f, redisPort)
 	late := redis.Network{Dialer: &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(f.Net + "99")}}}
 	waittest.For(t, rotationTimeout, "the rotation is done", func() bool { return late.Probe(t.Context(), addrOf(f, 2), password) != nil && isDone(t, f, id)() })
-	if outcome := f.state(t).Requests[id].Outcome; !strings.HasSuffix(outcome, "from "+f.Net+"99") || countEvents(t, f, "a login from "+f.Net+"99") != 1 {
+	if outcome := f.state(t).Operations[id].Outcome; !strings.HasSuffix(outcome, "from "+f.Net+"99") || countEvents(t, f, "a login from "+f.Net+"99") != 1 {
 		t.Errorf("who was late is not named once: %s\n%s", outcome, rawReports(t, f))
 	}
 	if f.WaitServing(servingTimeout).Master.Node == was {
@@ -255,7 +255,7 @@ func TestChangeRotationPowerLossLong(t *testing.T) {
 					}
 				}
 			}
-			return have == 4 && state.Requests[id].Phase == phase && state.Reports[node(master)].Report.Epoch == state.Control.Committed
+			return have == 4 && state.Operations[id].Phase == phase && state.Reports[node(master)].Report.Epoch == state.Control.Committed
 		})
 		for i := 1; i <= 3; i++ {
 			waitPersisted(t, f, i)

@@ -32,7 +32,7 @@ func runOperation(t *testing.T, ir *interruptedRun, kind fleet.OperationKind, ed
 	edit(&op)
 	submit(t, ir.f, op)
 	ir.waitUntil(t, switchoverTimeout, string(kind)+" is done", isDone(t, ir.f, op.ID))
-	op = ir.f.state(t).Requests[op.ID]
+	op = ir.f.state(t).Operations[op.ID]
 	t.Logf("%s after %s: %s", kind, time.Since(op.At).Round(time.Millisecond), op.Outcome)
 	return op
 }

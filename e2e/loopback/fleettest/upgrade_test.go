@@ -62,7 +62,7 @@ func upgradeTo(t *testing.T, f *Fleet, e fleet.EngineSpec, soak time.Duration) s
 func waitUpgraded(t *testing.T, ir *interruptedRun, id string) {
 	t.Helper()
 	ir.waitUntil(t, rolloutTimeout, "the rollout is done", func() bool {
-		op := ir.f.state(t).Requests[id]
+		op := ir.f.state(t).Operations[id]
 		if op.Halted || op.Refused {
 			t.Fatalf("it has not ended well: %s%s", op.Waits, op.Outcome)
 		}
@@ -123,9 +123,9 @@ func TestChangeEngineLong(t *testing.T) {
 	before, done := invocations(t, f, 3), application(t, f)
 	id := upgradeTo(t, f, valkey, time.Hour)
 	ir.waitUntil(t, rolloutTimeout, "the canary soaks", func() bool {
-		return f.state(t).Requests[id].Canary.Node != ""
+		return f.state(t).Operations[id].Canary.Node != ""
 	})
-	canary := nodeNumber(t, f.state(t).Requests[id].Canary.Node)
+	canary := nodeNumber(t, f.state(t).Operations[id].Canary.Node)
 	cli(t, f, canary, redisPort, "SAVE")
 	ir.arm([]effect.Label{apply.LabelAside})
 	waitUpgraded(t, ir, upgradeTo(t, f, fleet.EngineSpec{Name: "redis"}, time.Second))
@@ -155,7 +155,7 @@ func TestChangeUpgradeOvertakenLong(t *testing.T) {
 	cli(t, f, master, redisPort, "SET kept yes")
 	id := upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, 3*time.Second)
 	ir.waitUntil(t, rolloutTimeout, "the point of no return is named", func() bool {
-		return strings.Contains(f.state(t).Requests[id].Waits, "the point of no return is next")
+		return strings.Contains(f.state(t).Operations[id].Waits, "the point of no return is next")
 	})
 	kill(t, f, master, fleet.KindRedis)
 	waitUpgraded(t, ir, id)
@@ -173,8 +173,8 @@ func TestChangeUpgradePausedAndOvertakenLong(t *testing.T) {
 	master := f.master(t)
 	cli(t, f, master, redisPort, "SET kept yes")
 	id := upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, time.Hour)
-	ir.waitUntil(t, rolloutTimeout, "the canary soaks", func() bool { return f.state(t).Requests[id].Phase == fleet.OperationSoak })
-	op := f.state(t).Requests[id]
+	ir.waitUntil(t, rolloutTimeout, "the canary soaks", func() bool { return f.state(t).Operations[id].Phase == fleet.OperationSoak })
+	op := f.state(t).Operations[id]
 	op.Paused = "test"
 	putRecord(t, f, f.Keys.Operation(id), op)
 	canary := nodeNumber(t, op.Canary.Node)
@@ -193,7 +193,7 @@ func TestChangeUpgradePausedAndOvertakenLong(t *testing.T) {
 	if got := cli(t, f, 6-master-canary, redisPort, "GET kept"); !strings.Contains(got, "yes") {
 		t.Errorf("the replica has %q", got)
 	}
-	op = f.state(t).Requests[id]
+	op = f.state(t).Operations[id]
 	op.Paused, op.Rollout.Soak = "", fleet.Duration(time.Second)
 	putRecord(t, f, f.Keys.Operation(id), op)
 	waitUpgraded(t, ir, id)

@@ -227,7 +227,7 @@ func TestWriteBeforeSwitchoverLong(t *testing.T) {
 func (r *rig) masterOfRestartedReplica(servers shards.Servers) (_ fleet.Addr, found bool) {
 	state := r.State()
 	all, _ := servers.Find(r.t.Context()) // the test fails if no master is ever found
-	for _, op := range state.Requests {
+	for _, op := range state.Operations {
 		for _, shard := range all {
 			if op.Phase != fleet.OperationDone && shard.Master.Host == state.Reports[op.Node].Report.Address &&
 				slices.Contains(state.RestartedForModules("main"), shard.Replicas[0]) {

@@ -151,7 +151,7 @@ func (r *rig) awaitRollout(what string, ok func(fleet.Operation) bool) (rollout 
 	waittest.For(r.t, 3*limit, what, func() bool {
 		state := r.State()
 		if s := state.Groups["main"].Settings; s != nil {
-			rollout = state.Requests[s.Request]
+			rollout = state.Operations[s.Request]
 		}
 		return ok(rollout)
 	})

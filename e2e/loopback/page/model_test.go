@@ -23,13 +23,13 @@ import (
 // if behind a reverse proxy.
 type model struct {
 	url     string
-	changes chan api.Picture
+	changes chan api.Snapshot
 	answers chan string
 }
 
-func newModel(t *testing.T, whole api.Picture) *model {
+func newModel(t *testing.T, whole api.Snapshot) *model {
 	t.Helper()
-	m := &model{changes: make(chan api.Picture), answers: make(chan string, 1)}
+	m := &model{changes: make(chan api.Snapshot), answers: make(chan string, 1)}
 	send := func(w http.ResponseWriter, format string, doc any) {
 		text, _ := json.Marshal(doc)
 		_, _ = fmt.Fprintf(w, format, text)
@@ -52,7 +52,7 @@ func newModel(t *testing.T, whole api.Picture) *model {
 			select {
 			case p = <-m.changes:
 			case <-time.After(time.Second):
-				p = api.Picture{}
+				p = api.Snapshot{}
 			}
 		}
 	})
@@ -96,7 +96,7 @@ func modelNode(name, group, problem string) *api.Node {
 // TestTenThousandNodesLong checks that the UI paginates with unhealthy entries first, and that
 // updates preserve focus and scroll position.
 func TestTenThousandNodesLong(t *testing.T) {
-	whole := api.Picture{Whole: true, Fleet: api.Fleet{Name: "large"}, Groups: map[string]*api.Group{}, Nodes: map[string]*api.Node{}}
+	whole := api.Snapshot{Whole: true, Fleet: api.Fleet{Name: "large"}, Groups: map[string]*api.Group{}, Nodes: map[string]*api.Node{}}
 	for i := range 2500 {
 		group, nodes := fmt.Sprint("g", i), make([]string, 4)
 		for j := range nodes {
@@ -117,7 +117,7 @@ func TestTenThousandNodesLong(t *testing.T) {
 	p.Await(pagetest.Has(`[data-group="g0"]:first-child`))
 	top := pagetest.Eval[float64](p, `window.kept = document.querySelector('[data-group="g40"] a'), kept.focus(), kept.getBoundingClientRect().top`)
 	shown, sent := p.Expect(pagetest.Has(`[data-group="g2400"][data-state="down"]:first-child`)), time.Now()
-	m.changes <- api.Picture{Groups: map[string]*api.Group{"g2400": modelGroup("g2400", fleet.GroupDown, "n9600", "n9601"), "g3": nil},
+	m.changes <- api.Snapshot{Groups: map[string]*api.Group{"g2400": modelGroup("g2400", fleet.GroupDown, "n9600", "n9601"), "g3": nil},
 		Nodes: map[string]*api.Node{"n9600": modelNode("n9600", "g2400", "n9600 is offline")}}
 	change := shown().Sub(sent)
 	t.Logf("page nodes=10000 api=modelled first_picture_ms=%.0f change_ms=%d", first, change.Milliseconds())
@@ -138,7 +138,7 @@ func TestTenThousandNodesLong(t *testing.T) {
 //suite:ci
 func TestFormatsLong(t *testing.T) {
 	t.Parallel()
-	p := pagetest.Open(t, newModel(t, api.Picture{Whole: true}).url)
+	p := pagetest.Open(t, newModel(t, api.Snapshot{Whole: true}).url)
 	pairs := pagetest.Eval[[][2]string](p, `(async () => {
 		const { number, clock } = await import('./js/words.js'), { state } = await import('./js/state.js');
 		const names = ['n10', 'N3', 'n2', 'db-2.a10', 'db-10', 'db-2.a9', 'db', '10.0.0.11', '10.0.0.9', 'n2b'];
@@ -170,7 +170,7 @@ func TestEveryTextLong(t *testing.T) {
 	group.Backup = &fleet.BackupStatus{Backups: fleet.Backups{To: markup, Error: "found " + markup}}
 	group.Certificates = []fleet.CertificateStatus{{Of: fleet.OfClient, Name: markup, Ends: time.Now()}}
 	group.Proxies = []fleet.ProxyStatus{{Name: markup, State: "astray", Why: markup}}
-	m := newModel(t, api.Picture{
+	m := newModel(t, api.Snapshot{
 		Whole: true, Fleet: api.Fleet{Name: markup, Leader: new(""), ConsulWarnings: []string{markup},
 			Halted: "since " + markup, Failed: group.Failed},
 		Groups: map[string]*api.Group{markup: group, "constructor": modelGroup("constructor", fleet.GroupServing, markup, "n2")},
@@ -180,7 +180,7 @@ func TestEveryTextLong(t *testing.T) {
 			Phase: fleet.OperationPending, Phases: []fleet.OperationPhase{markup}, At: time.Now(), Since: time.Now()},
 			"running": {What: "restart", Groups: []string{}, Waits: "for " + markup, Phases: []fleet.OperationPhase{}}},
 	})
-	led := newModel(t, api.Picture{Whole: true, Groups: map[string]*api.Group{markup: group}}) // must outlive the browser
+	led := newModel(t, api.Snapshot{Whole: true, Groups: map[string]*api.Group{markup: group}}) // must outlive the browser
 	p := pagetest.Open(t, m.url)
 	name := url.PathEscape(markup)
 	views := []string{"#/", "#/nodes", "#/node/" + name, "#/operations", "#/events", "#/settings", "#/audit", "#/replay/" + name + "/" + name, "#/group/constructor",

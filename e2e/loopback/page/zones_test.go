@@ -25,7 +25,7 @@ func TestZonesLong(t *testing.T) {
 		nodes[node] = modelNode(node, "main", "")
 		nodes[node].Zone = zone
 	}
-	m := newModel(t, api.Picture{Whole: true, Fleet: api.Fleet{Name: "shop"}, Groups: group(nil), Nodes: nodes})
+	m := newModel(t, api.Snapshot{Whole: true, Fleet: api.Fleet{Name: "shop"}, Groups: group(nil), Nodes: nodes})
 	p := pagetest.Open(t, m.url+"#/group/main")
 	p.Await(pagetest.HasText(`[data-master="n2"]`, "zone eu-central-1b"))
 	for _, card := range []string{`[data-replica="n1"]`, `[data-sentinel="n1"]`, `[data-proxy="p1"]`} {
@@ -33,7 +33,7 @@ func TestZonesLong(t *testing.T) {
 	}
 	checkCondition(t, p, "n3 has no zone", "!"+pagetest.Has(`[data-replica="n3"] .tag`))
 
-	m.changes <- api.Picture{Groups: group(&fleet.Preference{Nodes: []string{"n2", "n3"}})}
+	m.changes <- api.Snapshot{Groups: group(&fleet.Preference{Nodes: []string{"n2", "n3"}})}
 	p.Await(pagetest.HasText(`[aria-label="Details"]`, "n2 or n3"))
 	checkCondition(t, p, "the master is in its place", "!"+pagetest.Has("[data-away]"))
 
@@ -49,7 +49,7 @@ func TestZonesLong(t *testing.T) {
 		{"away from zone eu-central-1a. It returns to n1 in 2", fleet.Preference{ReturnAt: later, Target: "n1"}},
 	} {
 		c.Away, c.Zone = true, "eu-central-1a"
-		m.changes <- api.Picture{Groups: group(&c.Preference)}
+		m.changes <- api.Snapshot{Groups: group(&c.Preference)}
 		p.Await(pagetest.HasText("[data-away]", c.want))
 		checkPhoneWidth(t, p, "#/group/main")
 	}

@@ -67,8 +67,8 @@ func (s *site) resetFunc(spec, paused string) func() {
 		s.waitIdle()
 		waittest.NoError(s.t, time.Minute, func() error {
 			g, err := records.LoadGroupState(s.t.Context(), s.Client, s.Name, "main", time.Now())
-			stored := g.World.Requests[pendingID]
-			return fleettest.Expect(err == nil && stored.At.Equal(op.At) && len(operation.Open(g.World)) == 2, "the view of group main is out of date")
+			stored := g.State.Operations[pendingID]
+			return fleettest.Expect(err == nil && stored.At.Equal(op.At) && len(operation.Open(g.State)) == 2, "the view of group main is out of date")
 		})
 	}
 }

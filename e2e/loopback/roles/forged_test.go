@@ -50,7 +50,7 @@ func (s *site) ownGroup() {
 	s.JSON(&log, "audit")
 	for who, command := range map[string]string{admin.name: "apply", operator.name: "failover", "operator of main": "restart"} {
 		named := slices.DeleteFunc(slices.Clone(log.Entries), func(a fleet.Audit) bool { return !strings.Contains(a.Who, who) })
-		if len(named) != 1 || named[0].Verb != command || len(named[0].Operations) != 1 {
+		if len(named) != 1 || named[0].Name != command || len(named[0].Operations) != 1 {
 			s.t.Errorf("of %s the audit log has %+v", who, named)
 		}
 	}

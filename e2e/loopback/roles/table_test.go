@@ -64,7 +64,7 @@ func TestRolesLong(t *testing.T) {
 	}
 	tb.checkBackupList()
 	text := tb.text()
-	t.Logf("\n%s\nroles holders=%d commands=%d tried=%d", text, len(tb.tokens), len(rbac.Verbs()), tb.tried)
+	t.Logf("\n%s\nroles holders=%d commands=%d tried=%d", text, len(tb.tokens), len(rbac.Commands()), tb.tried)
 	tb.checkDocs(text)
 }
 
@@ -195,7 +195,7 @@ func (tb *table) byPage(t aclToken, tr commandCase) bool {
 	return tb.checkAuthorized(t, tr, exit, output)
 }
 
-// checkBackupList checks the one endpoint outside rbac.Verbs: it admits the same tokens as status, and a second group
+// checkBackupList checks the one endpoint outside rbac.Commands: it admits the same tokens as status, and a second group
 // parameter opens no other group. No group has a store, so an authorized call ends with that error.
 func (tb *table) checkBackupList() {
 	for _, t := range tb.tokens {
@@ -213,7 +213,7 @@ func (tb *table) checkBackupList() {
 // text returns the manual's table. It has no column for tokens that may run nothing, so those are checked here.
 func (tb *table) text() string {
 	text := "| Command | Fleet role | Group role | In the web UI |\n|---|---|---|---|\n"
-	for _, v := range rbac.Verbs() {
+	for _, v := range rbac.Commands() {
 		offered, tried := tb.onPage[v.Name]
 		if !tried {
 			tb.t.Errorf("the command %s has no trial", v.Name)

@@ -102,7 +102,7 @@ func TestSeparateSentinelPassword(t *testing.T) {
 	if strings.Contains(r.Log.String(), sentinelPassword) {
 		t.Error("a daemon has logged the sentinels' password")
 	}
-	for _, op := range r.State().Requests {
+	for _, op := range r.State().Operations {
 		if op.Kind == fleet.OperationAdopt && op.Rotation.Sealed != "" {
 			t.Error("the finished adoption still has the encrypted password")
 		}

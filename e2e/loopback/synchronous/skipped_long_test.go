@@ -52,7 +52,7 @@ func TestOldReplicaCannotRunAWriteLong(t *testing.T) {
 			r.powerOn(first)
 			r.Run("operations", "resume", rollout.ID)
 			waittest.For(t, 2*waitLimit, "the upgrade finishes", func() bool {
-				return r.State().Requests[rollout.ID].Phase == fleet.OperationDone
+				return r.State().Operations[rollout.ID].Phase == fleet.OperationDone
 			})
 			if events := r.Try("events"); events.Contains("keeps exiting") || events.Contains("kept requesting full syncs") {
 				t.Errorf("a replica was left on the old engine: %s", events)
@@ -67,7 +67,7 @@ func (r *rig) pauseUpgrade(engine string) (rollout fleet.Operation) {
 	r.Run("apply", r.writeSpec(), "--yes", "--soak", "20s", "--skip-gate", hostGates+",errors")
 	r.WaitState("the canary soaks", func(s fleet.State) bool {
 		if settings := s.Groups["main"].Settings; settings != nil {
-			rollout = s.Requests[settings.Request]
+			rollout = s.Operations[settings.Request]
 		}
 		return rollout.Canary.Node != ""
 	})

@@ -132,7 +132,7 @@ func (m *machines) findOperation(ctx context.Context) {
 	m.t.Helper()
 	var status fleetstatus.Status
 	errtest.Must(m.t, json.Unmarshal([]byte(m.Redfleet(ctx, m.t, m.operatorHost, "status", "-o", "json").Stdout), &status))
-	for _, r := range status.Requests {
+	for _, r := range status.Operations {
 		if r.Kind == fleet.OperationTLS {
 			m.operationID = r.ID
 		}

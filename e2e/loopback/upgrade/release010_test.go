@@ -281,7 +281,7 @@ func (f *releasedFleet) checkPowerLoss() {
 // the group can be removed once a current coordinator leads.
 func (f *releasedFleet) removedUnderTheRelease() {
 	f.t.Helper()
-	asked := func() fleet.Operation { return slices.Collect(maps.Values(f.world().Requests))[0] }
+	asked := func() fleet.Operation { return slices.Collect(maps.Values(f.world().Operations))[0] }
 	f.setOnlyCoordinator(f.present)
 	slow := f.daemons["agent n3"].Process // freezing it stalls the removal
 	errtest.Must(f.t, slow.Signal(syscall.SIGSTOP))

@@ -113,7 +113,7 @@ func moveSlot(b *bench) job {
 		by := redis.Network{}.Mover(owner.addr, groupPassword)
 		defer by.Close()
 		tasks, err := by.SlotTasks(ctx)
-		if err != nil || tasks.Way == redis.NoWholeSlots {
+		if err != nil || tasks.Way == redis.NoAtomicMigration {
 			return err
 		}
 		if tasks.Way == redis.ByTarget {

@@ -31,10 +31,10 @@ const maxUnpackedSize = 64 << 20
 // Revision is one spec, and who wrote it.
 type Revision struct {
 	Number int `json:"revision"`
-	// At, By and Verb are unset for a spec written without a revision, as by version 0.1.0 or `recover`.
-	At   time.Time `json:"at,omitzero"`
-	By   string    `json:"by"`
-	Verb string    `json:"verb"`
+	// At, By and Command are unset for a spec written without a revision, as by version 0.1.0 or `recover`.
+	At      time.Time `json:"at,omitzero"`
+	By      string    `json:"by"`
+	Command string    `json:"verb"`
 	// Summary describes the changes from the previous revision.
 	Summary string     `json:"summary"`
 	Spec    fleet.Spec `json:"-"`
@@ -126,7 +126,7 @@ func summary(lines []specdiff.Line) string {
 }
 
 // Record records that next replaced before at the given Consul index. Only next's Spec, At, By and
-// Verb are used. If the spec has changed again since, the later writer records both.
+// Command are used. If the spec has changed again since, the later writer records both.
 func Record(ctx context.Context, c *consul.Client, before fleet.Spec, next Revision, index uint64) error {
 	keys := fleet.KeysOf(next.Spec.Fleet.Name)
 	all, err := numbers(ctx, c, keys)
@@ -142,7 +142,7 @@ func Record(ctx context.Context, c *consul.Client, before fleet.Spec, next Revis
 		if !differs || !r.Readable() {
 			continue
 		}
-		created.At, created.By, created.Verb = r.At, r.By, r.Verb
+		created.At, created.By, created.Command = r.At, r.By, r.Command
 		all = append(all, created.Number)
 		old := all[:min(max(0, len(all)-MaxRevisions), MaxRevisions)]
 		if err := write(ctx, c, keys, created, index, old); errors.Is(err, consul.ErrConflict) {

@@ -77,7 +77,7 @@ func Undone(list []Revision, state fleet.State, next fleet.Spec) (warnings []str
 	for i := len(list) - 1; i > 0 && list[i-1].Readable() && len(groups) > 0; i-- {
 		before, after := byName(list[i-1].Spec), byName(list[i].Spec)
 		for _, group := range groups {
-			warn(group, list[i].describe(), takeReversed(pending[group], edits(before[group], after[group]), list[i].Verb == "apply"))
+			warn(group, list[i].describe(), takeReversed(pending[group], edits(before[group], after[group]), list[i].Command == "apply"))
 		}
 	}
 	for _, group := range groups { // the group's record knows removals that are older than the history
@@ -131,8 +131,8 @@ func takeReversed(pending, earlier map[string]edit, applied bool) (texts []strin
 }
 
 func (r Revision) describe() string {
-	if r.Verb == "" {
+	if r.Command == "" {
 		return fmt.Sprintf("revision %d", r.Number)
 	}
-	return fmt.Sprintf("redfleet %s (revision %d, by %s at %s)", r.Verb, r.Number, r.By, r.At.UTC().Format(time.DateTime+" MST"))
+	return fmt.Sprintf("redfleet %s (revision %d, by %s at %s)", r.Command, r.Number, r.By, r.At.UTC().Format(time.DateTime+" MST"))
 }

@@ -23,21 +23,21 @@ func TestUndone(t *testing.T) {
 		next  fleet.Spec
 		want  string
 	}{
-		"a removed node": {[]Revision{{Verb: "node remove", Spec: spec(3, "n1", "n2")}}, file,
+		"a removed node": {[]Revision{{Command: "node remove", Spec: spec(3, "n1", "n2")}}, file,
 			"group main: this spec undoes redfleet node remove (revision 2, by ann at 0001-01-01 00:00:00 UTC): it puts the removed node n3 back"},
-		"a replaced node":        {[]Revision{{Verb: "node remove", Spec: spec(3, "n1", "n2", "n4")}}, file, "n3 back, and removes the added node n4"},
-		"a node that apply took": {[]Revision{{Verb: "apply", Spec: spec(3, "n1", "n2")}}, file, "n3 back"},
-		"with another node":      {[]Revision{{Verb: "node remove", Spec: spec(3, "n1", "n2")}}, spec(3, "n1", "n2", "n3", "n5"), "it puts the removed node n3 back"},
-		"only another node":      {[]Revision{{Verb: "node remove", Spec: spec(3, "n1", "n2")}}, spec(3, "n1", "n2", "n5"), ""},
+		"a replaced node":        {[]Revision{{Command: "node remove", Spec: spec(3, "n1", "n2", "n4")}}, file, "n3 back, and removes the added node n4"},
+		"a node that apply took": {[]Revision{{Command: "apply", Spec: spec(3, "n1", "n2")}}, file, "n3 back"},
+		"with another node":      {[]Revision{{Command: "node remove", Spec: spec(3, "n1", "n2")}}, spec(3, "n1", "n2", "n3", "n5"), "it puts the removed node n3 back"},
+		"only another node":      {[]Revision{{Command: "node remove", Spec: spec(3, "n1", "n2")}}, spec(3, "n1", "n2", "n5"), ""},
 		"older than the history": {nil, spec(3, "n1", "n2", "n3", "n9"), "undoes an earlier change: it puts the removed node n9 back"},
-		"two scale-outs":         {[]Revision{{Verb: "cluster scale", Spec: spec(4, "n1", "n2", "n3")}, {Verb: "cluster scale", Spec: spec(5, "n1", "n2", "n3")}}, file, "it sets shards: 5 → 3"},
-		"a new value":            {[]Revision{{Verb: "cluster scale", Spec: spec(4, "n1", "n2", "n3")}}, spec(6, "n1", "n2", "n3"), ""},
-		"applied since":          {[]Revision{{Verb: "cluster scale", Spec: spec(4, "n1", "n2", "n3")}, {Verb: "apply", Spec: spec(5, "n1", "n2", "n3")}}, file, ""},
+		"two scale-outs":         {[]Revision{{Command: "cluster scale", Spec: spec(4, "n1", "n2", "n3")}, {Command: "cluster scale", Spec: spec(5, "n1", "n2", "n3")}}, file, "it sets shards: 5 → 3"},
+		"a new value":            {[]Revision{{Command: "cluster scale", Spec: spec(4, "n1", "n2", "n3")}}, spec(6, "n1", "n2", "n3"), ""},
+		"applied since":          {[]Revision{{Command: "cluster scale", Spec: spec(4, "n1", "n2", "n3")}, {Command: "apply", Spec: spec(5, "n1", "n2", "n3")}}, file, ""},
 		"an unknown writer":      {[]Revision{{Spec: spec(4, "n1", "n2", "n3")}}, file, "undoes revision 2: it sets shards: 4 → 3"},
-		"a removed group":        {[]Revision{{Verb: "group remove", Spec: spec(0)}}, file, "it creates the removed group again"},
+		"a removed group":        {[]Revision{{Command: "group remove", Spec: spec(0)}}, file, "it creates the removed group again"},
 		"no change":              {nil, file, ""},
 	} {
-		list := append([]Revision{{Verb: "apply", Spec: file}}, c.later...)
+		list := append([]Revision{{Command: "apply", Spec: file}}, c.later...)
 		for i := range list {
 			list[i].Number, list[i].By = i+1, "ann"
 		}

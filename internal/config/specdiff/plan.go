@@ -197,7 +197,7 @@ func changing(state fleet.State, name string) bool {
 
 // replacing returns the ID of a node replacement in the group that can still be aborted, or "".
 func replacing(state fleet.State, name string) string {
-	for id, op := range state.Requests {
+	for id, op := range state.Operations {
 		if op.Kind == fleet.OperationReplace && op.Phase == fleet.OperationPending && len(op.Before) > 0 && slices.Contains(op.Groups, name) {
 			return id
 		}

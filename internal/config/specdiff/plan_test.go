@@ -56,17 +56,17 @@ func TestTheSpecReportsWhatDoesNotRun(t *testing.T) {
 	if p := apply(runs); len(p.Refused) > 0 || !p.Restated {
 		t.Errorf("as it runs: %+v", p)
 	}
-	state.Requests = map[string]fleet.Operation{"r": {Kind: fleet.OperationReplace, Phase: fleet.OperationPending, Groups: []string{runs.Name}}}
+	state.Operations = map[string]fleet.Operation{"r": {Kind: fleet.OperationReplace, Phase: fleet.OperationPending, Groups: []string{runs.Name}}}
 	replaced := group(func(g *fleet.GroupSpec) { g.Nodes = []string{"n1", "n2", "n4"}; g.Sentinel.Nodes = g.Nodes })
 	state.Spec.Spec.Groups[0] = replaced
 	if p := apply(replaced); len(p.Refused)+len(p.Reshape) > 0 || len(p.Keep) != 1 {
 		t.Errorf("an operation is on its way to that: %+v", p)
 	}
-	state.Requests["r"] = fleet.Operation{Kind: fleet.OperationReplace, Phase: fleet.OperationPending, Groups: []string{runs.Name}, Before: []fleet.GroupSpec{runs}}
+	state.Operations["r"] = fleet.Operation{Kind: fleet.OperationReplace, Phase: fleet.OperationPending, Groups: []string{runs.Name}, Before: []fleet.GroupSpec{runs}}
 	if p := apply(runs); !strings.Contains(strings.Join(p.Refused, ""), "redfleet operations abort r") {
 		t.Errorf("an operator's operation would be reverted: %+v", p)
 	}
-	state.Requests["r"] = fleet.Operation{Kind: fleet.OperationReplace, Phase: fleet.OperationPending, Groups: []string{runs.Name}}
+	state.Operations["r"] = fleet.Operation{Kind: fleet.OperationReplace, Phase: fleet.OperationPending, Groups: []string{runs.Name}}
 	if p := apply(runs); len(p.Refused) > 0 {
 		t.Errorf("what cannot be aborted is taken back by a spec: %+v", p)
 	}

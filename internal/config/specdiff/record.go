@@ -142,7 +142,7 @@ func InitialMasters(given []string, next fleet.Spec, state fleet.State) (map[str
 			return nil, fmt.Errorf("--initial-master %s: group %q runs on %s, not on %q",
 				text, group, strings.Join(g.Nodes, ", "), node)
 		}
-		if rec, elected := state.Groups[group]; elected && rec.Looking == "" {
+		if rec, elected := state.Groups[group]; elected && rec.WhyWaiting == "" {
 			return nil, fmt.Errorf("--initial-master %s: group %q has already elected its initial master (%s: %s); only Sentinel "+
 				"chooses the master from now on", text, group, rec.Decision.Node, rec.Decision.Reason)
 		}

@@ -90,7 +90,7 @@ func stateOf(fleetState fleet.State, lines []Line) map[string]string {
 			state["the identity of group "+l.Group] = fleetState.Groups[l.Group].ID
 		}
 	}
-	for id, op := range fleetState.Requests {
+	for id, op := range fleetState.Operations {
 		if op.Phase != fleet.OperationDone && slices.ContainsFunc(op.Groups, func(name string) bool { return touched[name] }) {
 			state["operation "+id] = string(op.Kind)
 		}

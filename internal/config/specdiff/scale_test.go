@@ -34,7 +34,7 @@ func TestScales(t *testing.T) {
 		l := &fleet.Layout{Shards: []fleet.Shard{{Members: []fleet.ShardMember{{Leaves: c.leaves}}}}}
 		state := fleet.State{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{c.old}}}, Groups: map[string]fleet.Group{"main": {Phase: fleet.PhaseServing, Cluster: l}}}
 		if c.open {
-			state.Requests = map[string]fleet.Operation{"r": {Kind: fleet.OperationScale, Groups: []string{"main"}}}
+			state.Operations = map[string]fleet.Operation{"r": {Kind: fleet.OperationScale, Groups: []string{"main"}}}
 		}
 		p := Compare(fleet.Spec{Groups: []fleet.GroupSpec{c.next}}, state, map[string]fleet.GroupSpec{"main": c.is})
 		p.ValidateScales(func(want fleet.GroupSpec) Scaling {

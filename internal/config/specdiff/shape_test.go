@@ -64,7 +64,7 @@ func TestShapes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			state := fleet.State{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{c.old}}}, Groups: map[string]fleet.Group{"main": {Phase: fleet.PhaseServing, Members: &fleet.Membership{Joining: c.joining}}},
-				Requests: map[string]fleet.Operation{"r": c.request}}
+				Operations: map[string]fleet.Operation{"r": c.request}}
 			deployed := map[string]fleet.GroupSpec{"main": c.is}
 			p := Compare(fleet.Spec{Groups: []fleet.GroupSpec{c.next}}, state, deployed)
 			p.ValidateShapes(state, deployed, func(_ fleet.State, is, want fleet.GroupSpec) ([]string, string) {

@@ -19,7 +19,7 @@ func TestChangesOfTLS(t *testing.T) {
 		})
 	}
 	moving := func(state fleet.State) {
-		state.Requests["r"] = fleet.Operation{Kind: fleet.OperationTLS, Phase: fleet.OperationRunning, Groups: []string{assesstest.Group}}
+		state.Operations["r"] = fleet.Operation{Kind: fleet.OperationTLS, Phase: fleet.OperationRunning, Groups: []string{assesstest.Group}}
 	}
 	for name, tc := range map[string]struct {
 		is, spec, next fleet.TLSStage
@@ -47,7 +47,7 @@ func TestChangesOfTLS(t *testing.T) {
 			assesstest.Edit(state, node, func(r *fleet.ReportRecord) { r.Report.KnowsTLS = true })
 		}
 		assesstest.EditGroup(state, func(g *fleet.Group) { g.TLS = fleet.TLSMode{Stage: tc.is, Shift: fleet.TLSOffset} })
-		if state.Requests, state.Spec.Spec.Groups[0].TLS = map[string]fleet.Operation{}, tc.spec; tc.edit != nil {
+		if state.Operations, state.Spec.Spec.Groups[0].TLS = map[string]fleet.Operation{}, tc.spec; tc.edit != nil {
 			tc.edit(state)
 		}
 		next := state.Spec.Spec.WithDefaults()

@@ -24,7 +24,7 @@ func TestPlanOfAnUpgrade(t *testing.T) {
 	}
 	rolling := func(state fleet.State) {
 		assesstest.Redis(state, "n1").Redis = nil
-		state.Requests["r"] = fleet.Operation{Kind: fleet.OperationRollout, Phase: fleet.OperationCanary, Groups: []string{"main"}}
+		state.Operations["r"] = fleet.Operation{Kind: fleet.OperationRollout, Phase: fleet.OperationCanary, Groups: []string{"main"}}
 	}
 	redis8, valkey := fleet.EngineSpec{Name: "redis", Version: "8.0"}, fleet.EngineSpec{Name: "valkey", Version: "8.1", Install: "apt"}
 	for name, tc := range map[string]struct {

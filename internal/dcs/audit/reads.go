@@ -23,7 +23,7 @@ const ReadInterval = 10 * time.Minute
 // unless version, which identifies what was read, has changed.
 func NewRead(a fleet.Audit, version string, at time.Time) fleet.Audit {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q", [][]string{
-		{a.Who, a.Accessor, a.From, a.Via, a.Witness, a.Verb, version}, a.Args, a.Groups}))
+		{a.Who, a.Accessor, a.From, a.Via, a.Witness, a.Name, version}, a.Args, a.Groups}))
 	id := ulid.ULID(sum[:len(ulid.ULID{})])
 	_ = id.SetTime(ulid.Timestamp(at.Truncate(ReadInterval))) // fails only after the year 10889
 	a.ID, a.At, a.Read, a.Operations = id.String(), at, true, []string{}
@@ -62,7 +62,7 @@ func laterRepeats(oldestFirst []consul.Entry) map[string]int {
 	repeats, seen := map[string]int{}, map[[2]string]int{}
 	for _, e := range slices.Backward(oldestFirst) {
 		if a, err := records.Decode[fleet.Audit](e.Key, e.Value); err == nil && a.Read {
-			source := [2]string{a.Who, a.Verb}
+			source := [2]string{a.Who, a.Name}
 			repeats[e.Key] = seen[source]
 			seen[source]++
 		}

@@ -16,7 +16,7 @@ import (
 func TestOnlyRepeatsShareAnEntry(t *testing.T) {
 	t.Parallel()
 	_, c := devconsultest.Connect(t, devconsul.Options{})
-	at, ann := time.Date(2027, 1, 2, 3, 0, 1, 0, time.UTC), fleet.Audit{Who: "Ann", Verb: "cli", Args: []string{"main"}}
+	at, ann := time.Date(2027, 1, 2, 3, 0, 1, 0, time.UTC), fleet.Audit{Who: "Ann", Name: "cli", Args: []string{"main"}}
 	bob, other, served := ann, ann, ann
 	bob.Who, other.Args, served.Witness = "Bob", []string{"other"}, "c1"
 	for _, a := range []fleet.Audit{
@@ -44,13 +44,13 @@ func TestLoopEvictsOnlyItsOwnReads(t *testing.T) {
 	t.Parallel()
 	_, c := devconsultest.Connect(t, devconsul.Options{})
 	keys, at := fleet.KeysOf("shop"), time.Date(2027, 1, 2, 3, 0, 0, 0, time.UTC)
-	shown := NewRead(fleet.Audit{Who: "Ann", Verb: "credentials show"}, "", at)
-	first := map[string]fleet.Audit{"1": {ID: "1", Who: "cron", Verb: "apply"}, shown.ID: shown}
+	shown := NewRead(fleet.Audit{Who: "Ann", Name: "credentials show"}, "", at)
+	first := map[string]fleet.Audit{"1": {ID: "1", Who: "cron", Name: "apply"}, shown.ID: shown}
 	errtest.Must(t, addMissing(t.Context(), c, keys, first))
 	loop := map[string]fleet.Audit{}
 	for range MaxEntries + 100 {
 		at = at.Add(ReadInterval)
-		a := NewRead(fleet.Audit{Who: "cron", Verb: "cli"}, "", at)
+		a := NewRead(fleet.Audit{Who: "cron", Name: "cli"}, "", at)
 		loop[a.ID] = a
 	}
 	errtest.Must(t, addMissing(t.Context(), c, keys, loop))
@@ -58,7 +58,7 @@ func TestLoopEvictsOnlyItsOwnReads(t *testing.T) {
 	errtest.Must(t, err)
 	got := map[string]int{}
 	for _, a := range log.Entries {
-		got[a.Verb]++
+		got[a.Name]++
 	}
 	want := map[string]int{"apply": 1, "credentials show": 1, "cli": MaxEntries - 1}
 	if newest := log.Entries[len(log.Entries)-1]; !maps.Equal(got, want) || !newest.At.Equal(at) {

@@ -33,7 +33,7 @@ func (e *UnmaintainedError) Is(target error) bool { return target == consul.ErrU
 
 // GroupState is a group's state, read from its per-group records.
 type GroupState struct {
-	World fleet.State
+	State fleet.State
 	// Term is the session of the coordinator that maintains them.
 	Term string
 }
@@ -55,12 +55,12 @@ func LoadGroupState(ctx context.Context, c *consul.Client, name, group string, n
 	if groupView.TooLarge {
 		return GroupState{}, fmt.Errorf("group %q has too many nodes to publish under its key prefix; use a token for the whole fleet", group)
 	}
-	s := GroupState{World: groupView.State(now), Term: e.Session}
-	services, err := Services(ctx, c, s.World.Spec)
+	s := GroupState{State: groupView.State(now), Term: e.Session}
+	services, err := Services(ctx, c, s.State.Spec)
 	if errors.Is(err, consul.ErrDenied) {
 		return s, nil
 	}
-	s.World.Services = services
-	maps.Copy(s.World.Silent, Silent(name, services))
+	s.State.Services = services
+	maps.Copy(s.State.Silent, Silent(name, services))
 	return s, err
 }

@@ -93,12 +93,12 @@ func (ca *Cache) StateOf(name string, entries []consul.Entry, now time.Time) fle
 	ca.begin()
 	keys := fleet.KeysOf(name)
 	state := fleet.State{
-		Now:      now,
-		Groups:   map[string]fleet.Group{},
-		Goals:    map[string]fleet.Goal{},
-		Reports:  map[string]fleet.ReportRecord{},
-		Requests: map[string]fleet.Operation{},
-		Problems: map[string]string{},
+		Now:        now,
+		Groups:     map[string]fleet.Group{},
+		Goals:      map[string]fleet.Goal{},
+		Reports:    map[string]fleet.ReportRecord{},
+		Operations: map[string]fleet.Operation{},
+		Problems:   map[string]string{},
 	}
 	for _, e := range entries {
 		switch {
@@ -136,7 +136,7 @@ func (ca *Cache) StateOf(name string, entries []consul.Entry, now time.Time) fle
 			addProxy(&state, e)
 		case strings.HasPrefix(e.Key, keys.Operations()):
 			if op, ok := decode[fleet.Operation](&state, e); ok {
-				state.Requests[op.ID] = op
+				state.Operations[op.ID] = op
 			}
 		}
 	}

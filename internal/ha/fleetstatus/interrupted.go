@@ -17,8 +17,8 @@ const (
 // InterruptedCopy returns the restore or import that left a group with partial data, unless it was dismissed, another
 // has completed since, or the group was removed.
 func InterruptedCopy(state fleet.State, group string) (last fleet.Operation, found bool) {
-	for _, id := range slices.Sorted(maps.Keys(state.Requests)) {
-		switch op := state.Requests[id]; {
+	for _, id := range slices.Sorted(maps.Keys(state.Operations)) {
+		switch op := state.Operations[id]; {
 		case op.Into == group && string(op.Result) == PartialData:
 			last, found = op, true
 		case op.Phase != fleet.OperationDone, op.Refused && string(op.Result) != DismissedPartialData:

@@ -32,10 +32,10 @@ const (
 type Status struct {
 	Fleet  string             `json:"fleet"`
 	Groups []fleet.Assessment `json:"groups"`
-	// Requests lists the unfinished operations, oldest first.
-	Requests []Request `json:"requests"`
+	// Operations lists the unfinished operations, oldest first.
+	Operations []Operation `json:"requests"`
 	// Interrupted lists the restores and imports that left a group with partial data.
-	Interrupted []Request `json:"interrupted,omitempty"`
+	Interrupted []Operation `json:"interrupted,omitempty"`
 	// Replacements lists the offline nodes of groups with `replace_after`. Omitted for a group's token.
 	Replacements []Replacement `json:"replacements,omitempty"`
 	// Advice names a command for cluster nodes that are offline and will not be replaced automatically, or that have
@@ -73,8 +73,8 @@ type Advice struct {
 	Text string `json:"text"`
 }
 
-// Request is the progress of an operation.
-type Request struct {
+// Operation is the progress of an operation.
+type Operation struct {
 	ID   string              `json:"id"`
 	Kind fleet.OperationKind `json:"kind"`
 	// Node is the replaced or drained node, or the previous master. With is the replacement node, or empty. To is the
@@ -93,28 +93,28 @@ type Request struct {
 // WithFleet adds the unfinished operations and the coordinator state.
 func (s Status) WithFleet(state fleet.State) Status {
 	s.Leader, s.Halted = state.Leader, WhyHalted(state)
-	for _, id := range slices.Sorted(maps.Keys(state.Requests)) {
-		if op := state.Requests[id]; op.Phase != fleet.OperationDone {
-			s.Requests = append(s.Requests, requestOf(op))
+	for _, id := range slices.Sorted(maps.Keys(state.Operations)) {
+		if op := state.Operations[id]; op.Phase != fleet.OperationDone {
+			s.Operations = append(s.Operations, requestOf(op))
 		}
 	}
 	for _, a := range s.Groups {
 		op, found := InterruptedCopy(state, a.Name)
-		if found && !slices.ContainsFunc(s.Requests, func(open Request) bool { return open.Into == a.Name && open.ID > op.ID }) {
+		if found && !slices.ContainsFunc(s.Operations, func(open Operation) bool { return open.Into == a.Name && open.ID > op.ID }) {
 			s.Interrupted = append(s.Interrupted, requestOf(op))
 		}
 	}
 	return s
 }
 
-func requestOf(op fleet.Operation) Request {
-	return Request{ID: op.ID, Kind: op.Kind, Node: op.Node, With: op.With, To: op.To, Into: op.Into,
+func requestOf(op fleet.Operation) Operation {
+	return Operation{ID: op.ID, Kind: op.Kind, Node: op.Node, With: op.With, To: op.To, Into: op.Into,
 		Groups: append([]string{}, op.Groups...), Phase: op.Phase, Waits: op.Waits, Record: op}
 }
 
 // NewStatus gathers the assessments of one fleet. Lists in it are never null.
 func NewStatus(name string, groups []fleet.Assessment) Status {
-	s := Status{Fleet: name, Groups: slices.Clone(groups), Requests: []Request{}}
+	s := Status{Fleet: name, Groups: slices.Clone(groups), Operations: []Operation{}}
 	if s.Groups == nil {
 		s.Groups = []fleet.Assessment{}
 	}

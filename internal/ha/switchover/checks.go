@@ -71,8 +71,8 @@ type Refusal struct {
 	Forced bool `json:"forced,omitempty"`
 }
 
-// Judgement is the decision on whether a switchover or drill may start.
-type Judgement struct {
+// Decision is the decision on whether a switchover or drill may start.
+type Decision struct {
 	// Master is the master that the sentinels agree on.
 	Master fleet.Member
 	// Ask is the only sentinel to request the failover from (hazard S18).
@@ -81,7 +81,7 @@ type Judgement struct {
 }
 
 // Refused returns the refusals that were not overridden.
-func (j Judgement) Refused() []Refusal {
+func (j Decision) Refused() []Refusal {
 	return slices.DeleteFunc(slices.Clone(j.Refusals), func(r Refusal) bool { return r.Forced })
 }
 
@@ -96,8 +96,8 @@ func Forceable(name string) bool {
 // Check checks the preconditions: all checks pass, a majority of sentinels agree on the
 // master, none of those is in TILT, and the chosen sentinel has a replica to promote (hazards S6,
 // S16, S18).
-func Check(t Target, r Readiness, force []string) Judgement {
-	var j Judgement
+func Check(t Target, r Readiness, force []string) Decision {
+	var j Decision
 	refuse := func(name, format string, args ...any) {
 		j.Refusals = append(j.Refusals, Refusal{Name: name, Why: fmt.Sprintf(format, args...),
 			Forced: Forceable(name) && slices.Contains(force, name)})
@@ -150,7 +150,7 @@ func Check(t Target, r Readiness, force []string) Judgement {
 
 // CheckShard is like Check for a shard: all checks must pass, a majority of instances must agree on
 // the master, and that master must have a replica.
-func CheckShard(t Target, r Readiness, views []nodesconf.View, force []string) (j Judgement) {
+func CheckShard(t Target, r Readiness, views []nodesconf.View, force []string) (j Decision) {
 	for _, c := range r.Verdict.Failed() {
 		j.Refusals = append(j.Refusals, Refusal{Name: c.Name, Why: c.Seen + "; expected: " + c.Want, Forced: slices.Contains(force, c.Name)})
 	}

@@ -44,9 +44,9 @@ type Coordinator struct {
 	Consul *consul.Client
 }
 
-// Verbs returns the commands that the API serves, with their handlers.
-func (app *App) Verbs(host Coordinator) (all []api.Verb) {
-	for _, role := range rbac.Verbs() {
+// APICommands returns the commands that the API serves, with their handlers.
+func (app *App) APICommands(host Coordinator) (all []api.Command) {
+	for _, role := range rbac.Commands() {
 		for _, c := range app.commands {
 			if v := c.endpoint; v.Name == role.Name {
 				v.Handle = func(ctx context.Context, call api.Call) api.End {

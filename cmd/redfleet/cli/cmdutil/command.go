@@ -47,7 +47,7 @@ type command struct {
 	Options
 	cobra *cobra.Command
 	// endpoint describes the command to the API. App.Finish completes it.
-	endpoint api.Verb
+	endpoint api.Command
 	bind     func(*pflag.FlagSet) *invocation
 }
 
@@ -74,7 +74,7 @@ func Table[Result any](table func(io.Writer, Result, view.Style) error) func(*Te
 func Nothing[Result any](*Terminal, *Result) error { return nil }
 
 // Define completes cmd, which has the help texts, so that it calls method. The arguments and flags come from the tags of
-// the request. render prints a result as text. If rbac.Verbs lists the command, the API offers it too.
+// the request. render prints a result as text. If rbac.Commands lists the command, the API offers it too.
 func Define[Request, Result any](app *App, method Method[Request, Result],
 	render func(*Terminal, *Result) error, o Options, cmd *cobra.Command) *cobra.Command {
 	if o.Documents == nil {
@@ -166,7 +166,7 @@ func (app *App) Finish() {
 		if !offered {
 			continue
 		}
-		c.endpoint = api.Verb{Verb: role, Summary: c.cobra.Short, Description: c.cobra.Long, Params: c.endpoint.Params,
+		c.endpoint = api.Command{Command: role, Summary: c.cobra.Short, Description: c.cobra.Long, Params: c.endpoint.Params,
 			Documents: c.Documents, TextByDefault: c.TextInAPI}
 		c.cobra.Flags().String("api", "", "run the command through the coordinator at `ADDRESS`, without direct access to Consul ($REDFLEET_API)")
 		param.MarkLocal(c.cobra.Flags(), "api")

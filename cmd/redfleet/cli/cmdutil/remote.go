@@ -50,7 +50,7 @@ func flagText(cmd *cobra.Command, name string) string {
 }
 
 // runRemotely runs the command on a coordinator, relaying output and prompts.
-func runRemotely(cmd *cobra.Command, conn *Connection, address string, v api.Verb, args []string) error {
+func runRemotely(cmd *cobra.Command, conn *Connection, address string, v api.Command, args []string) error {
 	token, err := consul.OwnSecret(flagText(cmd, "token-file"))
 	if err != nil {
 		return err
@@ -97,7 +97,7 @@ func runRemotely(cmd *cobra.Command, conn *Connection, address string, v api.Ver
 }
 
 // remoteParameters gathers arguments and flags, and the files that they name.
-func remoteParameters(cmd *cobra.Command, v api.Verb, args []string, files *upload) (g api.Given, err error) {
+func remoteParameters(cmd *cobra.Command, v api.Command, args []string, files *upload) (g api.Given, err error) {
 	g = api.Given{Values: map[string][]string{}, Files: files.files}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		switch list, is := f.Value.(pflag.SliceValue); {
@@ -233,7 +233,7 @@ func revertedSpec(cmd *cobra.Command, client *api.Client, number string) (spec f
 		var out bytes.Buffer
 		v, _ := rbac.Named(name)
 		values["output"] = []string{"json"}
-		client.Follow(cmd.Context(), api.Verb{Verb: v}, api.Given{Values: values}, &out, io.Discard, func() (string, error) { return "", io.EOF })
+		client.Follow(cmd.Context(), api.Command{Command: v}, api.Given{Values: values}, &out, io.Discard, func() (string, error) { return "", io.EOF })
 		_ = json.Unmarshal(out.Bytes(), into)
 	}
 	if number == "" {

@@ -23,7 +23,7 @@ const listTimeout = 20 * time.Second
 
 // backupListEndpoint serves `backup list` for the store in a group's spec. Unlike the command, it uses the
 // coordinator's key and store credentials, so the caller cannot name a store.
-func backupListEndpoint(cfg specfile.CoordinatorConfig, snapshots *picture.Follower) api.Verb {
+func backupListEndpoint(cfg specfile.CoordinatorConfig, snapshots *picture.Follower) api.Command {
 	const name = "backup list"
 	list := func(ctx context.Context, call api.Call) error {
 		ctx, cancel := context.WithTimeout(ctx, listTimeout)
@@ -32,11 +32,11 @@ func backupListEndpoint(cfg specfile.CoordinatorConfig, snapshots *picture.Follo
 		if err != nil {
 			return err
 		}
-		if p.World.Spec == nil {
+		if p.State.Spec == nil {
 			return errors.New("the fleet has no spec, or Consul is unreachable")
 		}
 		group := strings.Join(call.Values["group"], "") // the API accepts at most one
-		g, _ := p.World.Spec.Spec.Group(group)
+		g, _ := p.State.Spec.Spec.Group(group)
 		if g.Backup.To == "" {
 			return admin.Usagef("the spec has no backup store for group %q; add [group.backup]", group)
 		}
@@ -49,8 +49,8 @@ func backupListEndpoint(cfg specfile.CoordinatorConfig, snapshots *picture.Follo
 		}
 		return view.Backups(call.Out, cfg.Fleet+"/"+group, g.Backup.To, l, time.Now(), view.Style{})
 	}
-	return api.Verb{
-		Verb:      rbac.Verb{Name: name, Needs: rbac.Viewer, OfGroup: true, Reads: true},
+	return api.Command{
+		Command:   rbac.Command{Name: name, Needs: rbac.Viewer, OfGroup: true, Reads: true},
 		Summary:   "List a group's backups and its point-in-time recovery ranges",
 		Params:    []api.Param{{Name: "group", Type: "string", Arg: true, Required: true}, {Name: "output", Type: "string"}},
 		Documents: []any{backup.Listing{}},

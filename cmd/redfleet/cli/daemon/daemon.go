@@ -205,11 +205,11 @@ func StartServices(ctx context.Context, app *cmdutil.App, cfg specfile.Coordinat
 		}
 	})
 	if cfg.HTTP != specfile.Off {
-		verbs := app.Verbs(cmdutil.Coordinator{Name: cfg.Name, KeyFile: cfg.KeyFile, Consul: client})
+		verbs := app.APICommands(cmdutil.Coordinator{Name: cfg.Name, KeyFile: cfg.KeyFile, Consul: client})
 		server := api.New(api.Options{Fleet: cfg.Fleet, Coordinator: cfg.Name, Version: app.Version, Client: client,
-			Pictures: snapshots, Page: page.Handler(), Log: log, TLS: secure,
-			Key:   func(ctx context.Context) (secret.Key, error) { return keystore.Fleet(ctx, cfg.KeyFile) },
-			Verbs: append(verbs, backupListEndpoint(cfg, snapshots))})
+			Snapshots: snapshots, Page: page.Handler(), Log: log, TLS: secure,
+			Key:      func(ctx context.Context) (secret.Key, error) { return keystore.Fleet(ctx, cfg.KeyFile) },
+			Commands: append(verbs, backupListEndpoint(cfg, snapshots))})
 		running.Go(func() { server.Serve(ctx, cfg.HTTP) })
 	}
 	if cfg.Metrics != specfile.Off {

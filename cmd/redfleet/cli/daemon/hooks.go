@@ -68,7 +68,7 @@ If Consul is reachable, it needs the role admin and is listed in redfleet audit.
 			}
 			o := boot.Options{
 				Config: cfg, Instance: fleet.InstanceID(args[0]), Wait: wait,
-				Tell: func(h boot.Held) { fmt.Fprintln(cmd.ErrOrStderr(), h.Error()) },
+				OnHeld: func(h boot.Held) { fmt.Fprintln(cmd.ErrOrStderr(), h.Error()) },
 			}
 			if cmd.Flags().Changed("force") {
 				force.conn.AgentConfig = config
@@ -179,7 +179,7 @@ func (f *forcedStart) authorize(ctx context.Context, name string) (*consul.Clien
 	case err != nil:
 		return nil, err
 	}
-	return nil, admin.MissingRole(holder, name, rbac.Verb{Name: "fence", Needs: rbac.Admin}, "", nil)
+	return nil, admin.MissingRole(holder, name, rbac.Command{Name: "fence", Needs: rbac.Admin}, "", nil)
 }
 
 // record writes an event, and with it the audit entry. A failure does not prevent the start.

@@ -42,9 +42,9 @@ caller can reach it. Every request uses the token in $CONSUL_HTTP_TOKEN_FILE.`,
 			defer cancel()
 			snapshots := picture.Follow(client, name)
 			go snapshots.Run(ctx)
-			server := api.New(api.Options{Fleet: name, Coordinator: host, Version: app.Version, Client: client, Pictures: snapshots,
+			server := api.New(api.Options{Fleet: name, Coordinator: host, Version: app.Version, Client: client, Snapshots: snapshots,
 				Page: page.Handler(), Log: log,
-				Verbs: app.Verbs(cmdutil.Coordinator{Name: host, KeyFile: os.Getenv("REDFLEET_KEY_FILE"), Consul: client})})
+				Commands: app.APICommands(cmdutil.Coordinator{Name: host, KeyFile: os.Getenv("REDFLEET_KEY_FILE"), Consul: client})})
 			out := terminal.Raw(cmd.OutOrStdout())
 			servePipes(ctx, cmd.InOrStdin(), out, asLocalCaller(server.Handler(), os.Getenv("CONSUL_HTTP_TOKEN_FILE")))
 			return nil

@@ -203,7 +203,7 @@ ID is optional if only one operation is in progress.
 Exit codes: 0 done · 1 refused · 64 the ID is unknown, or was omitted with several in progress · 6 cannot reach Consul.`,
 		Example: fmt.Sprintf("  redfleet operations %s\n  redfleet operations %[1]s 01JG3Z9V7Q8W2N5T4M6R1X0YAB", name),
 		ValidArgsFunction: cmdutil.CompleteFirst(func(state admin.State) (ids []cobra.Completion) {
-			for _, op := range operation.Open(state.World) {
+			for _, op := range operation.Open(state.Records) {
 				ids = append(ids, cobra.CompletionWithDesc(op.ID, kinds.All().DescribeProgress(op)))
 			}
 			return ids

@@ -107,8 +107,8 @@ confirmed · 6 not completed within --timeout, no coordinator is leader, or Cons
 
 func printRepair(t *cmdutil.Terminal, r *admin.RepairResult) error {
 	var lines []string
-	for _, f := range r.Mended {
-		lines = append(lines, "repaired: "+f.What+": "+f.Mend)
+	for _, f := range r.Repaired {
+		lines = append(lines, "repaired: "+f.What+": "+f.Repair)
 	}
 	for _, f := range r.Left {
 		lines = append(lines, "not repaired: "+f.What)

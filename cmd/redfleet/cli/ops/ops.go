@@ -95,7 +95,7 @@ or Consul is unreachable.`,
 // serverNodes returns the server nodes of the group named by the first argument.
 func serverNodes(state admin.State, args []string) (nodes []cobra.Completion) {
 	if len(args) > 0 {
-		t, _ := switchover.TargetOf(state.World, state.Name, args[0])
+		t, _ := switchover.TargetOf(state.Records, state.Name, args[0])
 		for _, m := range t.Servers {
 			nodes = append(nodes, m.Node)
 		}
@@ -153,7 +153,7 @@ Exit codes: 0 the node is safe to shut down (with --wait=false, only submitted) 
 lost writes · 6 not completed within --deadline, no coordinator is leader, or Consul is unreachable.`,
 		Example: `  redfleet drain n1 && ssh root@n1 systemctl reboot
   redfleet drain n1 --deadline 2m --skip scratch`,
-		ValidArgsFunction: cmdutil.CompleteFirst(func(state admin.State) []cobra.Completion { return state.World.KnownNodes() }),
+		ValidArgsFunction: cmdutil.CompleteFirst(func(state admin.State) []cobra.Completion { return state.Records.KnownNodes() }),
 	})
 }
 
@@ -170,7 +170,7 @@ coordinator is leader, or Consul is unreachable.`,
 		Example: `  redfleet undrain n1
   redfleet undrain n1 --deadline 30m && redfleet drain n2`,
 		ValidArgsFunction: cmdutil.CompleteFirst(func(state admin.State) []cobra.Completion {
-			return slices.DeleteFunc(state.World.KnownNodes(), func(node string) bool { return !state.World.Drained(node) })
+			return slices.DeleteFunc(state.Records.KnownNodes(), func(node string) bool { return !state.Records.Drained(node) })
 		}),
 	})
 	for _, flag := range []string{"ignore-consul", "skip-gate"} { // they affect only drain, which has the same request

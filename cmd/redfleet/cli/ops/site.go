@@ -23,7 +23,7 @@ that site's fleet key.`,
 	}, newSiteStatus(app), newSitePromote(app), newSiteDemote(app))
 	for _, sub := range cmd.Commands() {
 		sub.ValidArgsFunction = cmdutil.CompleteFirst(func(state admin.State) []cobra.Completion {
-			return slices.DeleteFunc(state.World.Parts().Groups(), func(group string) bool { return state.World.Site(group) == nil })
+			return slices.DeleteFunc(state.Records.Parts().Groups(), func(group string) bool { return state.Records.Site(group) == nil })
 		})
 	}
 	return cmd

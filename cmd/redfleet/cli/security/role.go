@@ -113,7 +113,7 @@ func rolePolicy(ctx context.Context, conn *cmdutil.Connection, r rbac.Role, grou
 	client, _ := conn.Consul() // loading the fleet has opened it
 	known, err := client.Nodes(ctx)
 	var nodes []policy.Node
-	for node, rec := range state.World.Reports {
+	for node, rec := range state.Records.Reports {
 		at, _ := netip.ParseAddr(rec.Report.Address) // a host name matches no entry in known
 		nodes = append(nodes, policy.Node{Name: node, Consul: cmp.Or(known[at], node)})
 	}
@@ -148,9 +148,9 @@ func newRoleShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			doc := RoleDocument{Fleet: name, ACL: h.Accessor != "", Holder: h, Verbs: h.Verbs(), GroupVerbs: map[string][]string{}}
+			doc := RoleDocument{Fleet: name, ACL: h.Accessor != "", Holder: h, Verbs: h.Commands(), GroupVerbs: map[string][]string{}}
 			for group := range h.Groups {
-				doc.GroupVerbs[group] = h.Verbs(group)
+				doc.GroupVerbs[group] = h.Commands(group)
 			}
 			return out.Printf(cmd, doc, "%s", doc.text())
 		},

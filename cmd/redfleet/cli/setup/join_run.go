@@ -40,7 +40,7 @@ func (r joinRun) run(ctx context.Context) error {
 	if err := consul.ForgetEnvironment(); err != nil {
 		return err
 	}
-	o.Tell = func(err error) { r.progress(fmt.Sprintf("%v; retrying for up to %s", err, consul.RetryWindow)) }
+	o.OnRetry = func(err error) { r.progress(fmt.Sprintf("%v; retrying for up to %s", err, consul.RetryWindow)) }
 	plan, err := join.Prepare(ctx, o)
 	if errors.Is(err, join.ErrTaken) {
 		return admin.WithCode(admin.ExitLocked, err)
@@ -170,7 +170,7 @@ func (r joinRun) preflight(ctx context.Context, plan *join.Plan, installs bool) 
 	}
 	defer closeClients()
 	passed := []string{"config", "rights"}       // join creates and checks these itself
-	if in.World == nil || in.World.Spec == nil { // an agent's token may not read the spec, and a new fleet has none
+	if in.State == nil || in.State.Spec == nil { // an agent's token may not read the spec, and a new fleet has none
 		passed = append(passed, "spec")
 	}
 	if installs {

@@ -95,7 +95,7 @@ func Revisions(w io.Writer, list []revisions.Revision, zone *time.Location, s St
 		if !r.At.IsZero() {
 			when = r.At.In(zone).Format(time.DateTime)
 		}
-		t.AppendRow(table.Row{r.Number, orDash(when), orDash(r.By), orDash(r.Verb), r.Summary})
+		t.AppendRow(table.Row{r.Number, orDash(when), orDash(r.By), orDash(r.Command), r.Summary})
 	}
 	return write(w, "", t)
 }

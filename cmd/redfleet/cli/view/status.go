@@ -65,11 +65,11 @@ func pending(w io.Writer, st fleetstatus.Status, s Style) error {
 			return err
 		}
 	}
-	return requests(w, st.Requests, s)
+	return requests(w, st.Operations, s)
 }
 
 // requests writes the unfinished operations.
-func requests(w io.Writer, list []fleetstatus.Request, s Style) error {
+func requests(w io.Writer, list []fleetstatus.Operation, s Style) error {
 	for _, r := range list {
 		what := kinds.All().Describe(r.Record)
 		if r.Kind == fleet.OperationReplace {

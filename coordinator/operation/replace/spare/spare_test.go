@@ -67,7 +67,7 @@ func TestDeadReplica(t *testing.T) {
 		return func(state fleet.State) { edit(state, "n9", change) }
 	}
 	open := func(op fleet.Operation) func(fleet.State) {
-		return func(state fleet.State) { op.ID, op.Phase = "op", fleet.OperationRunning; state.Requests[op.ID] = op }
+		return func(state fleet.State) { op.ID, op.Phase = "op", fleet.OperationRunning; state.Operations[op.ID] = op }
 	}
 	zones := func(zone string) func(fleet.State) {
 		return func(state fleet.State) {

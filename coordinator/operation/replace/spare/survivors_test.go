@@ -176,15 +176,15 @@ func submit(t *testing.T, state fleet.State, id string) {
 		t.Fatal(blocked)
 	}
 	r.Operations[0].ID = id
-	*state.Spec, state.Requests[id] = r.Spec, r.Operations[0]
+	*state.Spec, state.Operations[id] = r.Spec, r.Operations[0]
 }
 
 // step runs one step of a scale operation, and returns the members of the shards.
 func step(state fleet.State, id string) string {
 	noJob := func(fleet.Operation) (*operation.Done, bool) { return nil, false }
-	s, _ := scaling.Kinds()[0].Next(state, state.Requests[id], operation.Options{Job: noJob})
-	for _, op := range s.Requests {
-		state.Requests[op.ID] = op
+	s, _ := scaling.Kinds()[0].Next(state, state.Operations[id], operation.Options{Job: noJob})
+	for _, op := range s.Operations {
+		state.Operations[op.ID] = op
 	}
 	for _, g := range s.Groups {
 		assesstest.Relayout(state, g.Cluster)
@@ -211,7 +211,7 @@ func TestTheOperationUsesTheNodeThatWasChecked(t *testing.T) {
 	assesstest.KillNode(state, "n1")
 	step(state, "op")
 	if got := step(state, "op"); got != "[[n5 n2] [n2 n6] [n3 n4]]" {
-		t.Errorf("at the end, the shards are %s: %s", got, state.Requests["op"].Waits)
+		t.Errorf("at the end, the shards are %s: %s", got, state.Operations["op"].Waits)
 	}
 }
 
@@ -223,8 +223,8 @@ func TestASecondDeathTakesOverTheFirstReplacement(t *testing.T) {
 	assesstest.KillNode(state, "n1")
 	die(state, "n5")
 	submit(t, state, "op2")
-	if got := step(state, "op2"); got != "[[n1 n5 n4 n2] [n2 n6] [n3 n4]]" || state.Requests["op1"].Phase != fleet.OperationDone {
-		t.Errorf("the shards are %s, and the first operation is %s", got, state.Requests["op1"].Phase)
+	if got := step(state, "op2"); got != "[[n1 n5 n4 n2] [n2 n6] [n3 n4]]" || state.Operations["op1"].Phase != fleet.OperationDone {
+		t.Errorf("the shards are %s, and the first operation is %s", got, state.Operations["op1"].Phase)
 	}
 }
 

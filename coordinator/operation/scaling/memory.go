@@ -44,9 +44,9 @@ func sizeOf(s health.Shard, g fleet.GroupSpec) (serverSize, error) {
 	return serverSize{used: m.Used + m.Used/roundedShare, limit: maxmemory(g.Config)}, nil
 }
 
-// whyNoRoom returns a reason unless node can hold the added servers and fork all of its servers, both at their present
+// whyNoMemory returns a reason unless node can hold the added servers and fork all of its servers, both at their present
 // size and once they have grown to their maxmemory.
-func whyNoRoom(state fleet.State, node string, added []serverSize) string {
+func whyNoMemory(state fleet.State, node string, added []serverSize) string {
 	r := state.Reports[node].Report
 	freeMemory, freeDisk := r.Memory, int64(math.MaxInt64)
 	var running []serverSize

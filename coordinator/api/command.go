@@ -21,9 +21,9 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
-// Verb describes a CLI command exposed by the API.
-type Verb struct {
-	rbac.Verb
+// Command describes a CLI command exposed by the API.
+type Command struct {
+	rbac.Command
 	Summary, Description string
 	// Params lists the positional arguments, in order, and the flags.
 	Params []Param
@@ -46,21 +46,21 @@ type Param struct {
 }
 
 // Path returns the command's URL path.
-func (v Verb) Path() string { return "/v1/" + strings.ReplaceAll(v.Name, " ", "/") }
+func (v Command) Path() string { return "/v1/" + strings.ReplaceAll(v.Name, " ", "/") }
 
 // Method returns POST if the command makes changes or takes a file, and GET otherwise.
-func (v Verb) Method() string {
+func (v Command) Method() string {
 	if v.Reads && !v.takesFiles() {
 		return http.MethodGet
 	}
 	return http.MethodPost
 }
 
-func (v Verb) takesFiles() bool {
+func (v Command) takesFiles() bool {
 	return slices.ContainsFunc(v.Params, func(p Param) bool { return p.File })
 }
 
-func (v Verb) param(name string) (Param, bool) {
+func (v Command) param(name string) (Param, bool) {
 	i := slices.IndexFunc(v.Params, func(p Param) bool { return p.Name == name })
 	if i < 0 {
 		return Param{}, false
@@ -184,7 +184,7 @@ func valuesOf(raw json.RawMessage) (values []string, _ error) {
 }
 
 // check rejects parameters that the command does not declare, and arguments that follow a missing one.
-func (v Verb) check(g Given) *Problem {
+func (v Command) check(g Given) *Problem {
 	if g.parameterBytes() > maxParameterBytes {
 		return problemf(http.StatusRequestEntityTooLarge, `send file contents in "files", or split the request`,
 			"the parameters exceed %d KiB", maxParameterBytes>>10)
@@ -207,7 +207,7 @@ func (v Verb) check(g Given) *Problem {
 	return nil
 }
 
-func (v Verb) unknown(name string) *Problem {
+func (v Command) unknown(name string) *Problem {
 	var names []string
 	for _, p := range v.Params {
 		names = append(names, p.Name)

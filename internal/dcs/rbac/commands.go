@@ -2,8 +2,8 @@ package rbac
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// Verb is a fleet command in the CLI and API.
-type Verb struct {
+// Command is a fleet command in the CLI and API.
+type Command struct {
 	// Name is as it is typed after `redfleet`.
 	Name string
 	// Needs is the minimum role. If OfGroup is set, having it in the named group is enough.
@@ -13,10 +13,10 @@ type Verb struct {
 	Reads bool
 }
 
-// Verbs returns the commands that a coordinator offers. The others need the local host or the fleet
+// Commands returns the commands that a coordinator offers. The others need the local host or the fleet
 // key.
-func Verbs() []Verb {
-	return []Verb{
+func Commands() []Command {
+	return []Command{
 		{Name: "status", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "verify", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "events", Needs: Viewer, OfGroup: true, Reads: true},
@@ -64,7 +64,7 @@ func Verbs() []Verb {
 }
 
 // May reports whether h may run v on groups, or on the whole fleet if none are given.
-func (h Holder) May(v Verb, groups ...string) bool {
+func (h Holder) May(v Command, groups ...string) bool {
 	if h.Fleet.Covers(v.Needs) {
 		return true
 	}
@@ -77,27 +77,27 @@ func (h Holder) May(v Verb, groups ...string) bool {
 }
 
 // Named looks up a command.
-func Named(name string) (Verb, bool) {
-	for _, v := range Verbs() {
+func Named(name string) (Command, bool) {
+	for _, v := range Commands() {
 		if v.Name == name {
 			return v, true
 		}
 	}
-	return Verb{}, false
+	return Command{}, false
 }
 
 // Desk returns where a holder other than a fleet admin submits a permitted command for group.
-func (h Holder) Desk(v Verb, group string) fleet.Inbox {
+func (h Holder) Desk(v Command, group string) fleet.Inbox {
 	if h.Fleet.Covers(v.Needs) {
 		return fleet.Inbox{}
 	}
 	return fleet.Inbox{Group: group, Admin: v.Needs == Admin}
 }
 
-// Verbs returns the commands that h may run on groups, or on the whole fleet if none are given.
-func (h Holder) Verbs(groups ...string) []string {
+// Commands returns the commands that h may run on groups, or on the whole fleet if none are given.
+func (h Holder) Commands(groups ...string) []string {
 	names := []string{}
-	for _, v := range Verbs() {
+	for _, v := range Commands() {
 		if h.May(v, groups...) {
 			names = append(names, v.Name)
 		}
