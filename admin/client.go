@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/coordinator/snapshot"
 	"github.com/redfleet/redfleet/internal/config/keystore"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
@@ -94,7 +94,7 @@ type Remote struct {
 	Coordinator string
 	Consul      *consul.Client
 	// Snapshot returns the coordinator's copy of the records. It is nil unless the caller may view the whole fleet.
-	Snapshot func(context.Context) (*picture.Picture, error)
+	Snapshot func(context.Context) (*snapshot.Snapshot, error)
 }
 
 // UI receives what a command reports before it returns, and answers its questions.

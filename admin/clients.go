@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redfleet/redfleet/agent/usage"
+	"github.com/redfleet/redfleet/agent/metrics"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/traffic"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -146,7 +146,7 @@ func (s *Session) listThroughAgents(ctx context.Context, g LiveGroup, samples []
 			if agent := g.Records.Reports[member.Node]; member.Addr == m.Server && agent.Alive {
 				all.Go(func() {
 					var err error
-					samples[i], err = usage.FetchConnections(ctx, s.dialer, agent.Report, m.Server, g.Servers.Password)
+					samples[i], err = metrics.FetchConnections(ctx, s.dialer, agent.Report, m.Server, g.Servers.Password)
 					if m.ConnectionsOnly = err == nil; err != nil && strings.Contains(m.Problem, "max number of clients") {
 						m.Problem += "; its agent cannot list the connections either: " + err.Error()
 					}

@@ -15,7 +15,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
-	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/clusterjobs"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/coordinator/slotmove"
@@ -153,7 +153,7 @@ func (s *Session) preflightMoves(ctx context.Context, now fleet.State, doc *Scal
 }
 
 func (s *Session) checkMoves(ctx context.Context, now fleet.State, doc ScalingResult) (unmeasured int64, err error) {
-	k, err := s.openKeeper(ctx, now, doc.Group)
+	k, err := s.openClusterJobs(ctx, now, doc.Group)
 	if err != nil {
 		return 0, err
 	}
@@ -162,7 +162,7 @@ func (s *Session) checkMoves(ctx context.Context, now fleet.State, doc ScalingRe
 	return k.Preflight(ctx, doc.request.Cluster, preflightTimeout)
 }
 
-func (s *Session) openKeeper(ctx context.Context, now fleet.State, group string) (*keeper.Keeper, error) {
+func (s *Session) openClusterJobs(ctx context.Context, now fleet.State, group string) (*clusterjobs.Runner, error) {
 	key, err := s.target.FleetKey(ctx)
 	if err != nil {
 		return nil, err
@@ -179,8 +179,8 @@ func (s *Session) openKeeper(ctx context.Context, now fleet.State, group string)
 	if layout == nil {
 		return nil, errors.New("the addresses of the instances are not known yet")
 	}
-	return keeper.Open(keeper.Options{Layout: layout, Password: password, Network: servers.Network,
-		HasModules: keeper.HasModules(now, group)}), nil
+	return clusterjobs.Open(clusterjobs.Options{Layout: layout, Password: password, Network: servers.Network,
+		HasModules: clusterjobs.HasModules(now, group)}), nil
 }
 
 // cluster returns the spec of the named cluster.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/admin/speccheck"
-	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/clusterjobs"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -88,10 +88,10 @@ func (s *Session) indexWarnings(ctx context.Context, now fleet.State, g fleet.Gr
 func (s *Session) warnOfForeignKeys(ctx context.Context, now fleet.State, groups []string) {
 	for _, name := range slices.Sorted(maps.Keys(now.Groups)) {
 		selected := groups == nil || slices.Contains(groups, name)
-		if !selected || now.Groups[name].Cluster == nil || !keeper.HasModules(now, name) || MovingSlots(now, name) != nil {
+		if !selected || now.Groups[name].Cluster == nil || !clusterjobs.HasModules(now, name) || MovingSlots(now, name) != nil {
 			continue
 		}
-		k, err := s.openKeeper(ctx, now, name)
+		k, err := s.openClusterJobs(ctx, now, name)
 		if err != nil {
 			continue
 		}

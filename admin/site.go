@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/plan"
-	"github.com/redfleet/redfleet/coordinator/trouble"
 	"github.com/redfleet/redfleet/internal/fleet"
 	twin "github.com/redfleet/redfleet/internal/ha/site"
 )
@@ -125,7 +125,7 @@ func (s *Session) loadSites(ctx context.Context, group string) (pair sites, err 
 
 // promotion plans a promotion. Only servers whose agents are reporting can become master.
 func (pair sites) promotion() (twin.Promotion, error) {
-	own := pair.own.Filter(func(s twin.Server) bool { return trouble.IsOnline(pair.Records, s.Node) })
+	own := pair.own.Filter(func(s twin.Server) bool { return assess.IsOnline(pair.Records, s.Node) })
 	if pair.layout != nil {
 		return twin.PromoteCluster(pair.local, pair.shards(own))
 	}

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/redfleet/redfleet/agent/usage"
+	"github.com/redfleet/redfleet/agent/metrics"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/stats"
 )
@@ -80,7 +80,7 @@ func (s *Session) queryStats(ctx context.Context, state State, q statsQuery) []s
 			continue
 		}
 		queries.Go(func() (err error) {
-			if responses[i], err = usage.FetchVia(ctx, s.dialer, agent.Report, detailed); err != nil {
+			if responses[i], err = metrics.FetchUsageVia(ctx, s.dialer, agent.Report, detailed); err != nil {
 				problems[i] = err.Error()
 			}
 			return nil

@@ -16,16 +16,16 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/binaries"
 	"github.com/redfleet/redfleet/agent/directives"
-	"github.com/redfleet/redfleet/agent/internal/binaries"
-	"github.com/redfleet/redfleet/agent/internal/endpoints"
-	"github.com/redfleet/redfleet/agent/internal/goals"
-	"github.com/redfleet/redfleet/agent/internal/instance"
-	"github.com/redfleet/redfleet/agent/internal/platform"
+	"github.com/redfleet/redfleet/agent/endpoints"
+	"github.com/redfleet/redfleet/agent/instance"
 	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/agent/platform"
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/agent/publish"
 	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/agent/watch"
 	"github.com/redfleet/redfleet/internal/config/keystore"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
@@ -98,7 +98,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	a.probes.Handle(server.Mux)
-	server.Mux.Handle(goals.WakeRoute, &goals.WakeHandler{Latest: a.goals.Latest, Restart: a.client.RestartWatches, Now: a.now, Log: a.log})
+	server.Mux.Handle(watch.WakeRoute, &watch.WakeHandler{Latest: a.goals.Latest, Restart: a.client.RestartWatches, Now: a.now, Log: a.log})
 	a.monitoring.Handle(server.Mux)
 	server.Mux.Handle("POST /directives/", directives.HandlerAt(a.key, a.cfg.EnginePaths()))
 	group, ctx := errgroup.WithContext(ctx)

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/agent/internal/positions"
 	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/agent/positions"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"

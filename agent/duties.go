@@ -5,24 +5,21 @@ import (
 	"os"
 	"slices"
 
-	"github.com/redfleet/redfleet/agent/internal/binaries"
-	"github.com/redfleet/redfleet/agent/internal/blocked"
-	"github.com/redfleet/redfleet/agent/internal/certificates"
-	"github.com/redfleet/redfleet/agent/internal/claims"
-	"github.com/redfleet/redfleet/agent/internal/endpoints"
-	"github.com/redfleet/redfleet/agent/internal/engines"
-	"github.com/redfleet/redfleet/agent/internal/events"
-	"github.com/redfleet/redfleet/agent/internal/gate"
-	"github.com/redfleet/redfleet/agent/internal/goals"
-	"github.com/redfleet/redfleet/agent/internal/logs"
-	"github.com/redfleet/redfleet/agent/internal/monitoring"
-	"github.com/redfleet/redfleet/agent/internal/progress"
-	"github.com/redfleet/redfleet/agent/internal/secrets"
-	"github.com/redfleet/redfleet/agent/internal/settings"
-	"github.com/redfleet/redfleet/agent/internal/trace"
-	"github.com/redfleet/redfleet/agent/internal/unmanaged"
-	"github.com/redfleet/redfleet/agent/internal/users"
-	"github.com/redfleet/redfleet/agent/witness"
+	"github.com/redfleet/redfleet/agent/binaries"
+	"github.com/redfleet/redfleet/agent/blocked"
+	"github.com/redfleet/redfleet/agent/credentials"
+	"github.com/redfleet/redfleet/agent/distro"
+	"github.com/redfleet/redfleet/agent/endpoints"
+	"github.com/redfleet/redfleet/agent/engines"
+	"github.com/redfleet/redfleet/agent/events"
+	"github.com/redfleet/redfleet/agent/logs"
+	"github.com/redfleet/redfleet/agent/metrics"
+	"github.com/redfleet/redfleet/agent/preflight"
+	"github.com/redfleet/redfleet/agent/progress"
+	"github.com/redfleet/redfleet/agent/secrets"
+	"github.com/redfleet/redfleet/agent/settings"
+	"github.com/redfleet/redfleet/agent/trace"
+	"github.com/redfleet/redfleet/agent/watch"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/kernel"
 )
@@ -33,20 +30,20 @@ type duties struct {
 	secrets      secrets.Cache
 	engines      engines.Inventory
 	logs         logs.Reader
-	users        users.Checker
-	certificates certificates.Renewer
-	settings     settings.Keeper
+	users        credentials.UserChecker
+	certificates credentials.CertificateRenewer
+	settings     settings.Checker
 	progress     progress.Watcher
 	events       events.Recorder
-	monitoring   monitoring.Exporter
+	monitoring   metrics.Service
 	roleChecks   endpoints.RoleChecks
 	probes       endpoints.Probes
-	gate         *gate.Gate
-	unmanaged    unmanaged.Survey
+	gate         *preflight.Gate
+	unmanaged    distro.Watcher
 	trace        trace.Recorder
 	binaries     binaries.Deleted
-	claims       claims.Cache
-	goals        goals.Watch
+	claims       watch.Claims
+	goals        watch.Goal
 	blocked      blocked.Killer
 }
 
@@ -63,33 +60,33 @@ func (a *agent) setUpDuties() {
 	a.logs = logs.Reader{
 		Node: a.cfg.Node, Read: a.readLog, Secrets: &a.secrets, UpdateMemory: a.updateMemory, Now: a.now, Report: a.pub.RecordEvent,
 	}
-	a.users = users.Checker{
+	a.users = credentials.UserChecker{
 		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Applier: a.applier, Observer: a.observer, Engines: &a.engines, Secrets: &a.secrets,
 		UpdateMemory: a.updateMemory, Log: a.log, Now: a.now, Report: a.pub.RecordEvent,
 	}
-	a.certificates = certificates.Renewer{
+	a.certificates = credentials.CertificateRenewer{
 		DataDir: a.cfg.DataDir, Applier: a.applier, Observer: a.observer, Network: a.applier.Network, Secrets: &a.secrets,
 		UpdateMemory: a.updateMemory, Log: a.log, Now: a.now,
 	}
-	a.settings = settings.Keeper{
+	a.settings = settings.Checker{
 		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Applier: a.applier, Observer: a.observer, Engines: &a.engines, Secrets: &a.secrets,
 		FreeMemory: a.freeMemoryShare, Log: a.log, Now: a.now, Report: a.pub.RecordEvent,
 	}
 	a.progress = progress.Watcher{DataDir: a.cfg.DataDir, Observer: a.observer, Now: a.now}
 	a.events = events.Recorder{Node: a.cfg.Node, DataDir: a.cfg.DataDir, UnitsFence: a.applier.UnitsFence, Now: a.now, Report: a.pub.RecordEvent}
-	a.monitoring = monitoring.Exporter{Config: a.cfg, Version: a.version, Observer: a.observer, Secrets: &a.secrets, Now: a.now}
+	a.monitoring = metrics.Service{Config: a.cfg, Version: a.version, Observer: a.observer, Secrets: &a.secrets, Now: a.now}
 	a.roleChecks = endpoints.RoleChecks{Config: a.cfg, MetricsURL: a.monitoring.MetricsURL(), Replaced: a.replacedAsMaster}
 	a.probes = endpoints.Probes{InSyncSetHas: a.inSyncSetHas, Now: a.now}
 	a.gate = a.newGate()
-	a.unmanaged = unmanaged.Survey{
+	a.unmanaged = distro.Watcher{
 		Config: a.cfg, Key: a.key, Units: a.outside.Units, Network: a.applier.Network, FindEngine: a.engines.FindByName,
 		Log: a.log, Wake: a.wakeUp,
 	}
 	a.trace = trace.Recorder{
-		Observer: a.observer, Log: a.log, Now: a.now, Publish: a.pub.RecordTrace, Wake: a.wakeUp, Buffer: witness.New(a.cfg.Node),
+		Observer: a.observer, Log: a.log, Now: a.now, Publish: a.pub.RecordTrace, Wake: a.wakeUp, Buffer: trace.NewBuffer(a.cfg.Node),
 	}
-	a.claims = claims.Cache{Consul: a.client, Keys: a.keys, Wake: a.wakeUp}
-	a.goals = goals.Watch{Node: a.cfg.Node, Consul: a.client, Keys: a.keys, Answered: a.handleGoalAnswer, Wake: a.wakeUp}
+	a.claims = watch.Claims{Consul: a.client, Keys: a.keys, Wake: a.wakeUp}
+	a.goals = watch.Goal{Node: a.cfg.Node, Consul: a.client, Keys: a.keys, Answered: a.handleGoalAnswer, Wake: a.wakeUp}
 	a.blocked = blocked.Killer{
 		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Units: a.units, Observer: a.observer, Secrets: &a.secrets,
 		Owner: a.owner, Background: &a.background, Effects: a.effects, Log: a.log, Report: a.pub.RecordEvent,

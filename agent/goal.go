@@ -6,14 +6,14 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/redfleet/redfleet/agent/internal/goals"
 	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/agent/watch"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // reviewGoal accepts the goal in Consul if it is valid and committed. Otherwise the previous goal
 // stays in effect, and the report explains any refusal.
-func (a *agent) reviewGoal(ctx context.Context, o goals.Update) {
+func (a *agent) reviewGoal(ctx context.Context, o watch.GoalUpdate) {
 	if a.diverged(o) {
 		a.rejectGoal(fleet.GoalDiverged)
 		a.problem.code = fleet.CodeGoalDiverged

@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/sirupsen/logrus"
 
-	"github.com/redfleet/redfleet/agent/internal/goals"
 	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/agent/watch"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
@@ -62,9 +62,9 @@ func TestAGoalThatAnOlderAgentKept(t *testing.T) {
 	errtest.Must(t, err)
 	control, err := records.Encode(fleet.Control{Format: fleet.Format, FleetID: "f", Committed: 7})
 	errtest.Must(t, err)
-	var o goals.Update
-	o.Goal = goals.Decode[fleet.Goal](consul.Entry{Key: "redfleet/f/goal/n1", Value: inConsul})
-	o.Control = goals.Decode[fleet.Control](consul.Entry{Key: "redfleet/f/control", Value: control})
+	var o watch.GoalUpdate
+	o.Goal = watch.DecodeGoal[fleet.Goal](consul.Entry{Key: "redfleet/f/goal/n1", Value: inConsul})
+	o.Control = watch.DecodeGoal[fleet.Control](consul.Entry{Key: "redfleet/f/control", Value: control})
 	a.reviewGoal(t.Context(), o)
 	onDisk, _, err := store.Goal()
 	if err != nil || a.problem != (message{}) {

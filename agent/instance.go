@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/redfleet/redfleet/agent/evidence"
-	"github.com/redfleet/redfleet/agent/internal/flushes"
+	"github.com/redfleet/redfleet/agent/flushes"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 

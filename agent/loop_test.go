@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/agent/internal/instance"
+	"github.com/redfleet/redfleet/agent/instance"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 )

@@ -5,8 +5,8 @@ import (
 	"os"
 
 	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/metrics"
 	"github.com/redfleet/redfleet/agent/observe"
-	"github.com/redfleet/redfleet/agent/vitals"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -19,7 +19,7 @@ func (a *agent) measure(ctx context.Context, g fleet.InstanceGoal, s observe.See
 		return nil
 	}
 	if m.Meter == nil || m.run != s.Info.RunID {
-		*m = meter{run: s.Info.RunID, Meter: &vitals.Meter{
+		*m = meter{run: s.Info.RunID, Meter: &metrics.Meter{
 			Dir: apply.Dir(a.cfg.DataDir, g.ID), PID: s.Facts.Unit.PID, Root: os.DirFS("/"), Now: a.now, Effects: a.effects,
 		}}
 	}
@@ -34,6 +34,6 @@ func (a *agent) measure(ctx context.Context, g fleet.InstanceGoal, s observe.See
 
 // meter measures one server process, identified by run ID.
 type meter struct {
-	*vitals.Meter
+	*metrics.Meter
 	run string
 }

@@ -18,7 +18,7 @@
 //	positions.go               run a tracker for each copy, so that the newest one leads
 //	synchronous.go             run a member for each server of a synchronous group
 //
-// Each duty that changes no role is a package under agent/internal, which owns its state. Its main type declares what it
+// Each duty that changes no role is a package under agent, which owns its state. Its main type declares what it
 // needs, and setUpDuties supplies that. docs/internals/architecture.md lists the duties.
 package agent
 
@@ -29,12 +29,12 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/agent/apply"
-	"github.com/redfleet/redfleet/agent/internal/blocked"
-	"github.com/redfleet/redfleet/agent/internal/endpoints"
-	"github.com/redfleet/redfleet/agent/internal/engines"
-	"github.com/redfleet/redfleet/agent/internal/positions"
-	"github.com/redfleet/redfleet/agent/internal/secrets"
+	"github.com/redfleet/redfleet/agent/blocked"
+	"github.com/redfleet/redfleet/agent/endpoints"
+	"github.com/redfleet/redfleet/agent/engines"
+	"github.com/redfleet/redfleet/agent/positions"
 	"github.com/redfleet/redfleet/agent/publish"
+	"github.com/redfleet/redfleet/agent/secrets"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/effect"

@@ -9,8 +9,8 @@ import (
 	"net/http"
 
 	"github.com/redfleet/redfleet/agent/distro"
-	"github.com/redfleet/redfleet/agent/internal/platform"
 	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/agent/platform"
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/dcs/consul"

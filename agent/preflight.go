@@ -5,17 +5,16 @@ import (
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/distro"
-	"github.com/redfleet/redfleet/agent/internal/gate"
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // newGate returns the agent's gate, or nil if the platform requires no preflight.
-func (a *agent) newGate() *gate.Gate {
+func (a *agent) newGate() *preflight.Gate {
 	if !a.platform.RequiresPreflight() {
 		return nil
 	}
-	g := &gate.Gate{Now: a.now, Wake: a.wakeUp, Check: a.outside.Preflight}
+	g := &preflight.Gate{Now: a.now, Wake: a.wakeUp, Check: a.outside.Preflight}
 	if g.Check == nil {
 		g.Check = a.preflight
 	}

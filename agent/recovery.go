@@ -3,12 +3,12 @@ package agent
 import (
 	"slices"
 
-	"github.com/redfleet/redfleet/agent/internal/goals"
+	"github.com/redfleet/redfleet/agent/watch"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // diverged reports whether Consul has this fleet's records, but no goal that descends from the node's.
-func (a *agent) diverged(o goals.Update) bool {
+func (a *agent) diverged(o watch.GoalUpdate) bool {
 	if a.goal == nil || !o.GoalRead || o.Goal.Err != nil || o.Control.Record.FleetID != a.goal.FleetID {
 		return false
 	}

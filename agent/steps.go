@@ -5,7 +5,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/agent/witness"
+	"github.com/redfleet/redfleet/agent/trace"
 )
 
 // executeStep executes a step, and passes the results that apply to the running process to the observer.
@@ -58,7 +58,7 @@ func (a *agent) executeStep(ctx context.Context, s converge.Step) error {
 	case converge.Promote:
 		a.observer.RecordTakeoverRequest(s.Instance)
 		if err == nil && !s.Again && g.Cluster != nil {
-			a.trace.Action(g, witness.TakeoverRequested(&g, s.Master, began))
+			a.trace.Action(g, trace.TakeoverRequested(&g, s.Master, began))
 		}
 	case converge.Elect:
 		a.observer.RecordTakeoverRequest(s.Instance)

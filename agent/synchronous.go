@@ -9,9 +9,9 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/agent/internal/member"
-	"github.com/redfleet/redfleet/agent/internal/settings"
 	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/agent/settings"
+	"github.com/redfleet/redfleet/agent/synchronous"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
 	"github.com/redfleet/redfleet/internal/ha/insync"
@@ -21,7 +21,7 @@ import (
 
 // inSyncMember is a running member.Member.
 type inSyncMember struct {
-	*member.Member
+	*synchronous.Member
 	stop context.CancelFunc
 	// stayingAt is the last time at which no stop of the server was planned.
 	stayingAt time.Time
@@ -45,7 +45,7 @@ func (a *agent) runMembers(ctx context.Context, seen map[fleet.InstanceID]observ
 			continue
 		}
 		restarts := func(step converge.Step) bool { return step.Instance == id && step.Kind == converge.Restart }
-		input := member.Input{
+		input := synchronous.Input{
 			Goal: g, Owner: a.owner(id), Via: a.observer.Via(g), Password: secret.Shown, PID: s.Facts.Unit.PID,
 			Stopping:  s.Facts.Unit.Stopping || slices.ContainsFunc(out.Steps, restarts),
 			SaveStops: s.Info != nil && !s.Info.SaveOK && s.Info.SaveStops,
@@ -91,13 +91,13 @@ func (a *agent) needsMember(g *fleet.InstanceGoal, in *instanceState) bool {
 	case in.member != nil:
 		return !in.member.Status().Left
 	}
-	in.noRecord = in.noRecord || member.Stored(apply.Dir(a.cfg.DataDir, g.ID)).GroupID != g.GroupID
+	in.noRecord = in.noRecord || synchronous.Stored(apply.Dir(a.cfg.DataDir, g.ID)).GroupID != g.GroupID
 	return !in.noRecord
 }
 
-func (a *agent) startMember(ctx context.Context, input member.Input) *inSyncMember {
+func (a *agent) startMember(ctx context.Context, input synchronous.Input) *inSyncMember {
 	g := &input.Goal
-	m := &member.Member{
+	m := &synchronous.Member{
 		Node: a.cfg.Node, Dir: apply.Dir(a.cfg.DataDir, g.ID), Key: a.keys.InSync(g.Group), Consul: a.client,
 		Effects: a.effects, Log: a.log.WithField("instance", g.ID), Report: a.pub.RecordEvent, Changed: a.wakeUp,
 		Inspect: a.inspectProcess,

@@ -10,7 +10,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/redfleet/redfleet/agent/internal/goals"
+	"github.com/redfleet/redfleet/agent/watch"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -18,11 +18,11 @@ func TestWakeRestartsWatchesThatAreBehind(t *testing.T) {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
 	var restarts, elapsed atomic.Int64
-	var latest atomic.Pointer[goals.Update]
-	h := &goals.WakeHandler{Latest: func() goals.Update { return *latest.Load() }, Restart: func() { restarts.Add(1) }, Log: log,
+	var latest atomic.Pointer[watch.GoalUpdate]
+	h := &watch.WakeHandler{Latest: func() watch.GoalUpdate { return *latest.Load() }, Restart: func() { restarts.Add(1) }, Log: log,
 		Now: func() time.Time { return time.Unix(0, elapsed.Load()) }}
 	mux := http.NewServeMux()
-	mux.Handle(goals.WakeRoute, h)
+	mux.Handle(watch.WakeRoute, h)
 	server := httptest.NewServer(mux)
 	defer server.Close()
 
@@ -35,11 +35,11 @@ func TestWakeRestartsWatchesThatAreBehind(t *testing.T) {
 		{"the goal has arrived", 0, 4, 4, 4, 0},
 		{"a later goal has arrived", 0, 5, 5, 4, 0},
 		{"the goal is missing", 0, 3, 3, 4, 1},
-		{"a repeated request", goals.WakeInterval - 1, 3, 3, 4, 0},
+		{"a repeated request", watch.WakeInterval - 1, 3, 3, 4, 0},
 		{"the commit is missing", 1, 4, 3, 4, 1},
 	} {
 		elapsed.Add(int64(step.after))
-		var o goals.Update
+		var o watch.GoalUpdate
 		o.Goal.Present, o.Goal.Record = true, fleet.Goal{FleetID: "f", Epoch: step.goal}
 		o.Control.Present, o.Control.Record = true, fleet.Control{FleetID: "f", Committed: step.committed}
 		latest.Store(&o)

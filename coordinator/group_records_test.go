@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/coordinator/clerk"
+	"github.com/redfleet/redfleet/coordinator/groupview"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -21,7 +21,7 @@ func TestGroupRecordsEndWithThePermission(t *testing.T) {
 	f := newFixture(t, 3)
 	var denied atomic.Bool
 	f.start(func(_ context.Context, l effect.Label, _ effect.Point) error {
-		if l == clerk.LabelFile && denied.Load() {
+		if l == groupview.LabelFile && denied.Load() {
 			return consul.ErrDenied
 		}
 		return nil

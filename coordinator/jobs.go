@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
-	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/clusterjobs"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/slotmove"
 	"github.com/redfleet/redfleet/coordinator/switchover"
@@ -65,8 +65,8 @@ func (t *term) startSwitchover(ctx context.Context, op fleet.Operation) {
 // startClusterJob starts a cluster job in the background. It stops when the term ends.
 func (t *term) startClusterJob(ctx context.Context, state fleet.State, secrets *secretStore, work operation.Job) {
 	group := work.For.Groups[0]
-	o := keeper.Options{Layout: state.Cluster(group), Effects: t.effects, RestartedForModules: state.RestartedForModules(group),
-		HasModules: keeper.HasModules(state, group)}
+	o := clusterjobs.Options{Layout: state.Cluster(group), Effects: t.effects, RestartedForModules: state.RestartedForModules(group),
+		HasModules: clusterjobs.HasModules(state, group)}
 	for _, i := range assess.Cluster(state, group).Servers {
 		if i.ErrorReply == "LOADING" {
 			o.Loading = append(o.Loading, i.ID)
@@ -89,7 +89,7 @@ func (t *term) startClusterJob(ctx context.Context, state fleet.State, secrets *
 	t.jobs.start(work.For.ID, j, func() operation.Done {
 		var result any
 		if err == nil {
-			k := keeper.Open(o)
+			k := clusterjobs.Open(o)
 			defer k.Close()
 			result, err = k.Do(ctx, work)
 		}

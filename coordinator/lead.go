@@ -15,7 +15,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/coordinator/backups"
-	"github.com/redfleet/redfleet/coordinator/clerk"
+	"github.com/redfleet/redfleet/coordinator/groupview"
 	"github.com/redfleet/redfleet/coordinator/mirror"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
@@ -99,8 +99,8 @@ type term struct {
 	silent map[string]fleet.MissedCheck
 	// oversized are the groups whose records are too large for Consul.
 	oversized oversized
-	// clerk maintains the per-group records.
-	clerk   *clerk.Clerk
+	// views maintains the per-group records.
+	views   *groupview.Publisher
 	backups *backups.Schedule
 	ca      authority
 	restore restoreState
@@ -113,7 +113,7 @@ func (d *daemon) newTerm(held *consul.Held) *term {
 	s := &store{daemon: d, lease: held, source: mirror.Source{Client: d.client, Keys: d.keys}}
 	t := &term{store: s, events: eventLog{store: s}, health: newHealthTracker(), timers: timers{now: d.now},
 		jobs: newJobRunner(), waker: newWaker(d.wake, d.log),
-		clerk: clerk.New(clerk.Options{Client: d.client, Held: held, Keys: d.keys, Name: d.name, Key: d.key, Effects: d.effects, Log: d.log})}
+		views: groupview.New(groupview.Options{Client: d.client, Held: held, Keys: d.keys, Name: d.name, Key: d.key, Effects: d.effects, Log: d.log})}
 	t.comparisons.latest = map[string]*comparison{}
 	t.backups = backups.New(backups.Options{Fleet: d.fleet, Config: d.stores, EnginePaths: d.enginePaths, Log: d.log,
 		Effects: d.effects, Wake: t.jobs.wake, Running: &d.background})
@@ -128,7 +128,7 @@ func (d *daemon) lead(ctx context.Context, held *consul.Held) error {
 	watches.Go(func() {
 		_ = d.client.WatchSilent(ctx, d.fleet, func(now map[string]fleet.MissedCheck) { mirror.Replace(silent, now) })
 	})
-	watches.Go(func() { cancel(t.clerk.Run(ctx)) })
+	watches.Go(func() { cancel(t.views.Run(ctx)) })
 	t.source.WatchAll(ctx)
 	defer func() {
 		cancel(nil)
@@ -139,7 +139,7 @@ func (d *daemon) lead(ctx context.Context, held *consul.Held) error {
 		t.waker.running.Wait()
 	}()
 	err := t.loop(ctx, silent)
-	if cause := context.Cause(ctx); errors.Is(cause, clerk.ErrShutOut) {
+	if cause := context.Cause(ctx); errors.Is(cause, groupview.ErrShutOut) {
 		return fmt.Errorf("%w: stepping down: %w", consul.ErrLeaseLost, cause) // the next term runs without per-group records
 	}
 	return err
@@ -236,7 +236,7 @@ func (t *term) reconcile(ctx context.Context, entries []consul.Entry) (settled b
 	if !doubted { // while writes fail, each new watch's first response would defeat the backoff
 		t.chooseSource(ctx, entries, state)
 	}
-	t.clerk.Update(clerk.Records{State: state, Entries: entries})
+	t.views.Update(groupview.Records{State: state, Entries: entries})
 	t.updateBackupSchedule(ctx, entries, state)
 	t.hasOpenOperations = len(operation.Open(state)) > 0
 	t.nextReturn = failover.NextReturn(state)

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
-	"github.com/redfleet/redfleet/coordinator/trouble"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -75,10 +75,10 @@ func unexplained(state fleet.State, unhealthy []fleet.Assessment) map[string]boo
 	if len(unhealthy) == 0 {
 		return nil
 	}
-	harmless := []trouble.Kind{trouble.NotFormed, trouble.OperationHalted, trouble.Drift, trouble.MastersTogether,
-		trouble.ZoneRedundancyLost, trouble.BackupFailing, trouble.BackupLate, trouble.CertificateEnds}
+	harmless := []assess.ProblemKind{assess.NotFormed, assess.OperationHalted, assess.Drift, assess.MastersTogether,
+		assess.ZoneRedundancyLost, assess.BackupFailing, assess.BackupLate, assess.CertificateEnds}
 	out := map[string]bool{}
-	for _, t := range trouble.Find(state, unhealthy) {
+	for _, t := range assess.Problems(state, unhealthy) {
 		if !slices.Contains(harmless, t.Kind) && !switchoverExplains(state, t) {
 			out[t.Group] = true
 		}
@@ -90,8 +90,8 @@ func unexplained(state fleet.State, unhealthy []fleet.Assessment) map[string]boo
 const gossipTime = 15 * time.Second
 
 // switchoverExplains reports whether t is expected during a switchover of its group, or shortly after one of a shard.
-func switchoverExplains(state fleet.State, t trouble.Trouble) bool {
-	disagree := t.Kind == trouble.SlotsOpen || t.Kind == trouble.CheckFails || t.Kind == trouble.ReplicaLinkDown
+func switchoverExplains(state fleet.State, t assess.Problem) bool {
+	disagree := t.Kind == assess.SlotsOpen || t.Kind == assess.CheckFails || t.Kind == assess.ReplicaLinkDown
 	for _, op := range state.Operations {
 		ofShard := op.Kind == fleet.OperationShardFailover
 		if !ofShard && op.Kind != fleet.OperationFailover || !slices.Contains(op.Groups, t.Group) {
@@ -99,7 +99,7 @@ func switchoverExplains(state fleet.State, t trouble.Trouble) bool {
 		}
 		running := operation.Begun(op) && op.Paused == "" && !op.Halted
 		settling := ofShard && op.Phase == fleet.OperationDone && state.Now.Sub(op.Since) < gossipTime
-		if running && t.Kind != trouble.NodeGone || settling && disagree {
+		if running && t.Kind != assess.NodeGone || settling && disagree {
 			return true
 		}
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/datacopy"
-	"github.com/redfleet/redfleet/coordinator/operation/ladder"
+	"github.com/redfleet/redfleet/coordinator/operation/tls"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -58,7 +58,7 @@ func (t *timers) learnTokens(state fleet.State) {
 		learn(datacopy.Token(op))
 		if op.Kind == fleet.OperationTLS {
 			for _, name := range op.Groups {
-				learn(ladder.Token(state.Groups[name]))
+				learn(tls.Token(state.Groups[name]))
 			}
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/agent/internal/kept"
+	"github.com/redfleet/redfleet/agent/kept"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 	"github.com/redfleet/redfleet/internal/ha/newest"
 )

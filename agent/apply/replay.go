@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/agent/internal/kept"
+	"github.com/redfleet/redfleet/agent/kept"
 	"github.com/redfleet/redfleet/internal/data/tempserver"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/agent/internal/positions"
+	"github.com/redfleet/redfleet/agent/positions"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"

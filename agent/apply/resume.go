@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/agent/internal/tuning"
+	"github.com/redfleet/redfleet/agent/tuning"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/redis"

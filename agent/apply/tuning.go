@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/agent/internal/tuning"
+	"github.com/redfleet/redfleet/agent/tuning"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 	"github.com/redfleet/redfleet/internal/sys/effect"

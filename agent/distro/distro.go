@@ -3,7 +3,7 @@
 // upgrade, on ports that redfleet needs.
 //
 // A unit with no keys, clients or data files is stopped and masked. A unit in use is never stopped
-// (promise data-wins); its port is reported as unavailable, with advice.
+// (promise data-wins); its port is reported as unavailable, with advice. Watcher reports such units for `redfleet adopt`.
 package distro
 
 import (

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/redfleet/redfleet/agent/internal/platform"
+	"github.com/redfleet/redfleet/agent/platform"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/agent/internal/platform"
+	"github.com/redfleet/redfleet/agent/platform"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/effect"

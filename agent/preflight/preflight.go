@@ -5,6 +5,8 @@
 // and independently, each with a deadline. They change nothing, and bind a port only long enough to
 // see that it is free. /proc, /sys and /etc are read under Input.Root, so a directory can stand in
 // for a host.
+//
+// Gate runs the checks in the background: before a new instance is installed, and on a spare node.
 package preflight
 
 import (

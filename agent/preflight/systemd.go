@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/redfleet/redfleet/agent/internal/platform"
+	"github.com/redfleet/redfleet/agent/platform"
 )
 
 // minSystemd is the minimum version for the units and the package. The coordinator's dynamic user

@@ -19,7 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/sirupsen/logrus/hooks/test"
 
-	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/coordinator/snapshot"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
@@ -46,7 +46,7 @@ func newSite(t *testing.T) *site {
 	stand, addr := devconsultest.Start(t, devconsul.Options{})
 	s := &site{t: t, stand: stand, client: devconsultest.Client(t, consul.Options{Address: addr, Timeout: waittest.Limit})}
 	log, _ := test.NewNullLogger()
-	snapshots := picture.Follow(s.client, "shop")
+	snapshots := snapshot.Follow(s.client, "shop")
 	s.server = New(Options{Fleet: "shop", Coordinator: "c1", Client: s.client, Snapshots: snapshots, Page: http.NotFoundHandler(), Log: log,
 		Commands: []Command{{Command: rbac.Command{Name: "do it", Needs: rbac.Operator}, Handle: echo, Params: []Param{
 			{Name: "group", Arg: true}, {Name: "node", Arg: true, List: true}, {Name: "yes", Type: "boolean"}, {Name: "skip", List: true}}}}})
@@ -261,7 +261,7 @@ func TestOnlyABrowserStartsASnapshotByLoadingThePage(t *testing.T) {
 	for accept, early := range map[string]bool{"text/html,*/*;q=0.8": true, "*/*": false} {
 		synctest.Test(t, func(t *testing.T) {
 			client := devconsultest.InProcess(t, devconsul.Options{})
-			snapshots := picture.Follow(client, "shop")
+			snapshots := snapshot.Follow(client, "shop")
 			ctx, cancel := context.WithCancel(t.Context())
 			var running sync.WaitGroup
 			running.Go(func() { snapshots.Run(ctx) })

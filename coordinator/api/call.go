@@ -15,7 +15,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/coordinator/snapshot"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
 )
@@ -34,7 +34,7 @@ type Call struct {
 	Holder    rbac.Holder
 	From, Via string
 	// Snapshot returns the coordinator's copy of the records. It is nil unless Holder may view the whole fleet.
-	Snapshot func(context.Context) (*picture.Picture, error)
+	Snapshot func(context.Context) (*snapshot.Snapshot, error)
 
 	In       io.Reader
 	Out, Err io.Writer

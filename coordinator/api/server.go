@@ -18,7 +18,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/coordinator/snapshot"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -31,7 +31,7 @@ type Options struct {
 	Fleet, Coordinator, Version string
 	// Client is the coordinator's client. Calls reuse its connections with their own tokens.
 	Client    *consul.Client
-	Snapshots *picture.Follower
+	Snapshots *snapshot.Follower
 	Commands  []Command
 	// Key loads the fleet key, of which admins need proof if Consul gives everyone that role. It is nil if the callers are
 	// authenticated before they reach the handler.

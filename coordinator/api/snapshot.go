@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/coordinator/operation/replace/spare"
-	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/coordinator/snapshot"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -31,7 +31,7 @@ type Snapshot struct {
 	Events     map[string]*fleet.Event     `json:"events,omitempty"`
 }
 
-// Fleet is the fleet-wide part of a Picture.
+// Fleet is the fleet-wide part of a Snapshot.
 type Fleet struct {
 	Name        string        `json:"name"`
 	Coordinator string        `json:"coordinator"`
@@ -70,7 +70,7 @@ type Node struct {
 }
 
 // fleetSnapshot returns the snapshot for a caller with fleet-wide access.
-func fleetSnapshot(name string, p *picture.Picture) Snapshot {
+func fleetSnapshot(name string, p *snapshot.Snapshot) Snapshot {
 	d := emptySnapshot(p)
 	if p.AsOf.IsZero() {
 		return d
@@ -96,7 +96,7 @@ func fleetSnapshot(name string, p *picture.Picture) Snapshot {
 }
 
 // groupsSnapshot returns a snapshot limited to what the groups' key prefixes in Consul expose.
-func groupsSnapshot(name string, p *picture.Picture, groups []string) Snapshot {
+func groupsSnapshot(name string, p *snapshot.Snapshot, groups []string) Snapshot {
 	d, parts := emptySnapshot(p), p.State.Parts()
 	known := parts.Groups()
 	for _, group := range groups {
@@ -114,7 +114,7 @@ func groupsSnapshot(name string, p *picture.Picture, groups []string) Snapshot {
 	return d
 }
 
-func emptySnapshot(p *picture.Picture) Snapshot {
+func emptySnapshot(p *snapshot.Snapshot) Snapshot {
 	return Snapshot{Fleet: Fleet{Leader: p.State.Leader, Coordinators: p.Coordinators, Failed: []fleet.Check{},
 		AsOf: p.AsOf, Away: p.Away},
 		Groups: map[string]*Group{}, Nodes: map[string]*Node{}, Operations: map[string]*operation.Entry{}, Events: map[string]*fleet.Event{}}
@@ -200,7 +200,7 @@ func (p part) appendJSON(text []byte) []byte {
 	return append(text, '}')
 }
 
-// since returns the encoded delta from before, or the full Picture if before is nil. The opening
+// since returns the encoded delta from before, or the full Snapshot if before is nil. The opening
 // brace and Fleet are omitted.
 func (s *encodedSnapshot) since(before *encodedSnapshot) []byte {
 	if before == nil {
@@ -230,7 +230,7 @@ type snapshotCache struct {
 
 	mu      sync.Mutex
 	created uint64
-	of      *picture.Picture
+	of      *snapshot.Snapshot
 	by      map[string]func() *encodedSnapshot
 }
 
@@ -242,7 +242,7 @@ func scope(h rbac.Holder) string {
 	return strings.Join(slices.Sorted(maps.Keys(h.Groups)), ",")
 }
 
-func (s *snapshotCache) get(p *picture.Picture, scope string) *encodedSnapshot {
+func (s *snapshotCache) get(p *snapshot.Snapshot, scope string) *encodedSnapshot {
 	s.mu.Lock()
 	if s.of == nil || p.Number > s.of.Number {
 		s.of, s.by = p, map[string]func() *encodedSnapshot{}
@@ -257,7 +257,7 @@ func (s *snapshotCache) get(p *picture.Picture, scope string) *encodedSnapshot {
 	return get()
 }
 
-func (s *snapshotCache) encode(p *picture.Picture, scope string, number uint64) *encodedSnapshot {
+func (s *snapshotCache) encode(p *snapshot.Snapshot, scope string, number uint64) *encodedSnapshot {
 	var d Snapshot
 	if scope == "" {
 		d = fleetSnapshot(s.fleet, p)

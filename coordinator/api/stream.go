@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/coordinator/snapshot"
 )
 
 // streamKeepalive is the keepalive interval of a stream.
@@ -60,7 +60,7 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, c caller, send f
 	defer leave()
 	w.Header().Set("Content-Type", typeEvents)
 	w.Header().Set("X-Accel-Buffering", "no")
-	var p *picture.Picture
+	var p *snapshot.Snapshot
 	var before *encodedSnapshot
 	for asked := time.Now(); ; {
 		if p = s.next(r.Context(), p); r.Context().Err() != nil {
@@ -88,7 +88,7 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, c caller, send f
 }
 
 // next returns the next snapshot, or last if none arrives within streamKeepalive.
-func (s *Server) next(ctx context.Context, last *picture.Picture) *picture.Picture {
+func (s *Server) next(ctx context.Context, last *snapshot.Snapshot) *snapshot.Snapshot {
 	if last != nil {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, streamKeepalive)

@@ -13,6 +13,9 @@
 //
 // Rejected writes are inferred from INFO and ACL GETUSER. Memory and maxclients errors are intermittent and stay
 // reported for 5 s. A missing ACL permission for a single command is not detected.
+//
+// Problems finds what needs an operator. It reports causes rather than each failed check, and ignores what an operation
+// or drain explains. The rules in packaging/prometheus/alerts.yml, one per kind, define how long a problem must last.
 package assess
 
 import (

@@ -20,8 +20,8 @@ func (v *view) checkReports(f *finding) {
 	for _, node := range v.nodes() {
 		here := v.instancesOn(node)
 		f.relyOn(here...)
-		if trouble := v.reportProblem(here[0]); trouble != "" {
-			f.fail(node+":", trouble)
+		if problem := v.reportProblem(here[0]); problem != "" {
+			f.fail(node+":", problem)
 			continue
 		}
 		for _, m := range here {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
-	"github.com/redfleet/redfleet/coordinator/trouble"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -43,8 +42,8 @@ func TestVerdictsOnSites(t *testing.T) {
 		state := assesstest.AtSite(fleet.Site{Epoch: 2, State: tc.state})
 		tc.edit(state)
 		a := assess.Group(state, "main")
-		var troubles []trouble.Kind
-		for _, found := range trouble.Find(state, []fleet.Assessment{a}) {
+		var troubles []assess.ProblemKind
+		for _, found := range assess.Problems(state, []fleet.Assessment{a}) {
 			troubles = append(troubles, found.Kind)
 		}
 		got := fmt.Sprintf("%s %s %d %s %d: %s", a.State, troubles, a.Site.Reached, a.Site.Link, a.Site.LagBytes, a.Reason)

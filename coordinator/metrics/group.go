@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/redfleet/redfleet/coordinator/trouble"
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
@@ -36,7 +36,7 @@ func writeGroup(s metrics.Samples, fleetState fleet.State, a fleet.Assessment) {
 	for _, p := range a.Proxies {
 		s := s.With("proxy", p.Name)
 		s.Flag("redfleet_group_proxy_ok", "1 if the proxy routes to the group's master.", p.OK)
-		s.Flag("redfleet_group_proxy_expected", "1 unless the proxy was stopped or its node is drained or offline.", trouble.Expected(fleetState, p))
+		s.Flag("redfleet_group_proxy_expected", "1 unless the proxy was stopped or its node is drained or offline.", assess.Expected(fleetState, p))
 	}
 	writeInSync(s, a)
 	writeCertificates(s, fleetState.Now, a.Certificates)

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/redfleet/redfleet/coordinator/picture"
-	"github.com/redfleet/redfleet/coordinator/trouble"
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/snapshot"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
@@ -22,20 +22,20 @@ const (
 )
 
 // Handler serves metrics for the snapshot that now returns.
-func Handler(fleet, coordinator string, now func(context.Context) (*picture.Picture, error), more ...func(metrics.Samples)) http.Handler {
+func Handler(fleet, coordinator string, now func(context.Context) (*snapshot.Snapshot, error), more ...func(metrics.Samples)) http.Handler {
 	return metrics.Handler(Collector(fleet, coordinator, now, more...))
 }
 
 // Collector returns the function that emits the metrics of [Handler], for a process with several coordinators.
 func Collector(
-	fleet, coordinator string, now func(context.Context) (*picture.Picture, error), more ...func(metrics.Samples),
+	fleet, coordinator string, now func(context.Context) (*snapshot.Snapshot, error), more ...func(metrics.Samples),
 ) func(context.Context, metrics.Samples) {
 	return func(ctx context.Context, s metrics.Samples) {
 		ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 		defer cancel()
 		p, err := now(ctx)
 		if err != nil {
-			p = &picture.Picture{}
+			p = &snapshot.Snapshot{}
 		}
 		s = s.With("fleet", fleet, "coordinator", coordinator)
 		for _, report := range more {
@@ -64,7 +64,7 @@ func writeConsul(s metrics.Samples, h *fleet.ConsulHealth) {
 	}
 }
 
-func writeFleet(s metrics.Samples, coordinator string, p *picture.Picture) {
+func writeFleet(s metrics.Samples, coordinator string, p *snapshot.Snapshot) {
 	state := p.State
 	s.Flag("redfleet_coordinator_leads", "1 if this coordinator is the leader.", state.Leader != nil && *state.Leader == coordinator)
 	for _, a := range p.Groups {
@@ -72,7 +72,7 @@ func writeFleet(s metrics.Samples, coordinator string, p *picture.Picture) {
 	}
 	for _, node := range state.KnownNodes() {
 		s := s.With("node", node)
-		s.Flag("redfleet_node_up", "1 if the node's agent is reporting.", trouble.IsOnline(state, node))
+		s.Flag("redfleet_node_up", "1 if the node's agent is reporting.", assess.IsOnline(state, node))
 		s.Flag("redfleet_node_drained", "1 if the node is drained.", state.Drained(node))
 	}
 	for _, op := range state.Operations {
@@ -84,7 +84,7 @@ func writeFleet(s metrics.Samples, coordinator string, p *picture.Picture) {
 			s.Flag("redfleet_operation_paused", "1 if the operation is paused.", op.Paused != "")
 		}
 	}
-	for _, t := range trouble.Find(state, p.Groups) {
+	for _, t := range assess.Problems(state, p.Groups) {
 		manual := ""
 		if t.ByHand {
 			manual = "true"

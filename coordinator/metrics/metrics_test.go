@@ -11,7 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
-	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/coordinator/snapshot"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -20,8 +20,8 @@ func scrape(t *testing.T, state fleet.State, age time.Duration, err error) strin
 	t.Helper()
 	answer := httptest.NewRecorder()
 	synctest.Test(t, func(t *testing.T) { // so that the age is exact
-		Handler("shop", "c1", func(context.Context) (*picture.Picture, error) {
-			return &picture.Picture{State: state, Groups: assess.Fleet(state), AsOf: time.Now().Add(-age)}, err
+		Handler("shop", "c1", func(context.Context) (*snapshot.Snapshot, error) {
+			return &snapshot.Snapshot{State: state, Groups: assess.Fleet(state), AsOf: time.Now().Add(-age)}, err
 		}).ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
 	})
 	var text strings.Builder

@@ -1,7 +1,7 @@
 package operation
 
 import (
-	"github.com/redfleet/redfleet/coordinator/internal/copies"
+	"github.com/redfleet/redfleet/coordinator/copies"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 

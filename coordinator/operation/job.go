@@ -3,7 +3,7 @@ package operation
 import (
 	"encoding/json"
 
-	"github.com/redfleet/redfleet/coordinator/internal/copies"
+	"github.com/redfleet/redfleet/coordinator/copies"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -19,7 +19,7 @@ const TaskCompare Task = "compare"
 // Compare returns the step that starts a comparison.
 func Compare(r copies.Request) Step { return Step{Job: &Job{Task: TaskCompare, Comparison: r}} }
 
-// The tasks on a cluster; coordinator/keeper has a function for each.
+// The tasks on a cluster; coordinator/clusterjobs has a function for each.
 const (
 	// TaskMove works on the operation's Moves for a few seconds and leaves no slot open.
 	TaskMove Task = "move"

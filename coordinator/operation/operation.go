@@ -8,7 +8,7 @@ package operation
 import (
 	"time"
 
-	"github.com/redfleet/redfleet/coordinator/internal/copies"
+	"github.com/redfleet/redfleet/coordinator/copies"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 

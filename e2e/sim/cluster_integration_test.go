@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/clusterjobs"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
@@ -80,7 +80,7 @@ func TestClusterSchedules(t *testing.T) {
 			at 1.2s: apply target=main other= for=0s
 			at 10s: kill-redis target=master other=2 for=1s
 			at 12.2s: power-off target=master other=2 for=9s`},
-		"a failover while it forms leaves masters together": {shows: string(keeper.LabelFailover), schedule: `seed 3 plain=true persist=true evidence=true
+		"a failover while it forms leaves masters together": {shows: string(clusterjobs.LabelFailover), schedule: `seed 3 plain=true persist=true evidence=true
 			cluster nodes=3
 			on "agent: write redis.conf" after 3: freeze-self target=self other= for=9.325821486s
 			at 1.224914807s: apply target=main other= for=0s`},

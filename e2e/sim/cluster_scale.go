@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator"
-	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/clusterjobs"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -22,7 +22,7 @@ const ScaleCluster Kind = "scale-cluster"
 
 // moveLabels returns the labels of a key-by-key slot migration.
 func moveLabels() []effect.Label {
-	return []effect.Label{keeper.LabelSlotImport, keeper.LabelSlotExport, keeper.LabelSlotKeys, keeper.LabelSlotTake, keeper.LabelSlotGive}
+	return []effect.Label{clusterjobs.LabelSlotImport, clusterjobs.LabelSlotExport, clusterjobs.LabelSlotKeys, clusterjobs.LabelSlotTake, clusterjobs.LabelSlotGive}
 }
 
 // scales adds a fourth shard, its removal and migration faults to some schedules. It skips

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/apply"
-	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/clusterjobs"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
@@ -30,7 +30,7 @@ var drawnInClusters = []Kind{
 }
 
 // ClusterLabels returns the labels specific to clusters, except those of slot migration.
-func ClusterLabels() []effect.Label { return append(apply.ClusterLabels(), keeper.LabelFailover) }
+func ClusterLabels() []effect.Label { return append(apply.ClusterLabels(), clusterjobs.LabelFailover) }
 
 // NewClusterSchedule generates a seed's schedule for a cluster of three nodes with two instances
 // each, or six nodes with one. One seed in eight plays the unattended events instead.

@@ -19,7 +19,7 @@ const synchronousBegin = 3 * time.Second
 // shortestRollback is how far a disk must go back for sampled positions to show it (docs/reference/limits.md).
 const shortestRollback = 4 * time.Second
 
-// These and inSyncLabels repeat the labels of agent/internal/member. The coverage check notices a changed one.
+// These and inSyncLabels repeat the labels of agent/synchronous. The coverage check notices a changed one.
 const (
 	labelStore effect.Label = "agent: store the in-sync record"
 	labelRole  effect.Label = "agent: apply the role from the in-sync record"

@@ -146,7 +146,7 @@ func (k Keys) Route(group string) string { return k.Routes() + group }
 func (k Keys) Routes() string { return k.GroupPrefixes() + ".routes/" }
 
 // Receivers returns the prefix of the notification receivers' state. Coordinators write it, and the
-// clerk ignores it.
+// leader ignores it.
 func (k Keys) Receivers() string { return k.GroupPrefixes() + ".notify/" }
 
 // Proxy returns the report key that the named proxy writes and locks.

@@ -19,7 +19,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	fleetmetrics "github.com/redfleet/redfleet/coordinator/metrics"
-	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/coordinator/snapshot"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -35,7 +35,7 @@ const metricsPath = "/metrics/groups"
 // minutes, as reports and certificates age.
 const assessmentLife = 30 * time.Second
 
-// latestRecords holds what a fleet's watches last returned. A picture.Follower would instead make the store confirm
+// latestRecords holds what a fleet's watches last returned. A snapshot.Follower would instead make the store confirm
 // its Secret with the API server every second.
 type latestRecords struct {
 	entries atomic.Pointer[[]consul.Entry]
@@ -44,7 +44,7 @@ type latestRecords struct {
 	mu      sync.Mutex
 	decoded records.Cache
 	// assessed is the last snapshot, which was made from assessedEntries and assessedSilent.
-	assessed        picture.Picture
+	assessed        snapshot.Snapshot
 	assessedEntries *[]consul.Entry
 	assessedSilent  *map[string]fleet.MissedCheck
 }
@@ -92,14 +92,14 @@ func writeBackups(s metrics.Samples, status v1alpha1.Status) {
 }
 
 // snapshot assesses the latest records. It fails if the store has lost contact with the API server.
-func (f *openFleet) snapshot(ctx context.Context) (*picture.Picture, error) {
+func (f *openFleet) snapshot(ctx context.Context) (*snapshot.Snapshot, error) {
 	if _, err := f.target.Client.Leader(ctx); err != nil {
 		return nil, err
 	}
 	return f.latest.assess(f.target.Name, time.Now())
 }
 
-func (l *latestRecords) assess(name string, now time.Time) (*picture.Picture, error) {
+func (l *latestRecords) assess(name string, now time.Time) (*snapshot.Snapshot, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	entries, silent := l.entries.Load(), l.silent.Load()
@@ -109,7 +109,7 @@ func (l *latestRecords) assess(name string, now time.Time) (*picture.Picture, er
 	if entries != l.assessedEntries || silent != l.assessedSilent || now.Sub(l.assessed.AsOf) >= assessmentLife {
 		state := l.decoded.StateOf(name, *entries, now)
 		state.Silent, state.Leader = *silent, cmp.Or(state.Leader, new(string))
-		l.assessed = picture.Picture{State: state, Groups: fleetstatus.WithProxies(state, assess.Fleet(state)), AsOf: now}
+		l.assessed = snapshot.Snapshot{State: state, Groups: fleetstatus.WithProxies(state, assess.Fleet(state)), AsOf: now}
 		l.assessedEntries, l.assessedSilent = entries, silent
 	}
 	p := l.assessed

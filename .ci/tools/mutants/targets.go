@@ -17,7 +17,7 @@ type target struct {
 
 // decidesMaster reports whether the package elects, promotes, fences, routes to or confirms a master.
 func (t *target) decidesMaster() bool {
-	deciding := []string{"agent/converge", "agent/evidence", "agent/internal/member", "agent/internal/positions",
+	deciding := []string{"agent/converge", "agent/evidence", "agent/synchronous", "agent/positions",
 		"coordinator/elect", "coordinator/plan", "coordinator/operation/failover",
 		"coordinator/operation/shardfailover", "internal/dcs/consul", "internal/fleet", "proxy/routing", "proxy/relay"}
 	return slices.Contains(deciding, t.dir) || strings.HasPrefix(t.dir, "internal/ha/")
@@ -81,8 +81,8 @@ func targets() []target {
 	}
 	barrier := []depth{{name: "unit", dir: "proxy/relay", run: "^TestStep"}}
 	return append(out,
-		target{dir: "agent/internal/member", depths: []depth{unit("agent/internal/member")}},
-		target{dir: "agent/internal/positions", depths: []depth{unit("agent/internal/positions")}},
+		target{dir: "agent/synchronous", depths: []depth{unit("agent/synchronous")}},
+		target{dir: "agent/positions", depths: []depth{unit("agent/positions")}},
 		target{dir: "internal/ha/insync", depths: []depth{unit("internal/ha/insync"), simulated()}},
 		target{dir: "proxy/relay", files: []string{"barrier.go", "held.go"}, depths: barrier},
 		target{dir: "internal/ha/newest", depths: []depth{unit("internal/ha/newest"), unit("internal/ha/fence"), simulated()}},
@@ -96,7 +96,7 @@ func targets() []target {
 			depths: []depth{unit("internal/ha/topology/cluster"), unit("coordinator/operation/shardfailover")}},
 		target{dir: "coordinator/operation/shardfailover", depths: []depth{unit("coordinator/operation/shardfailover")}},
 		target{dir: "coordinator/operation/repair", depths: []depth{unit("coordinator/operation/repair")}},
-		target{dir: "coordinator/operation/ladder", depths: []depth{unit("coordinator/operation/ladder")}},
+		target{dir: "coordinator/operation/tls", depths: []depth{unit("coordinator/operation/tls")}},
 		target{dir: "coordinator/slotmove", depths: []depth{unit("coordinator/slotmove")}},
 		target{dir: "internal/ha/topology/sentinel", files: []string{"fence.go", "first.go", "promoted.go", "crash.go"}, depths: rules},
 		target{dir: "internal/ha/topology/sentinel", files: []string{"sentinel.go"}, depths: append([]depth{unit("internal/ha/topology/sentinel")}, goals...)},

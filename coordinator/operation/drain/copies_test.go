@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
-	"github.com/redfleet/redfleet/coordinator/internal/copies"
+	"github.com/redfleet/redfleet/coordinator/copies"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"

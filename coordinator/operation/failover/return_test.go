@@ -10,7 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
-	"github.com/redfleet/redfleet/coordinator/internal/copies"
+	"github.com/redfleet/redfleet/coordinator/copies"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/coordinator/operation/operationtest"

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
-	"github.com/redfleet/redfleet/coordinator/internal/durability"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/coordinator/plan"
@@ -156,7 +155,7 @@ func (g group) next(o operation.Options, mayEnd bool) decision {
 
 // finish ends the rollout of a group whose servers all have the new settings.
 func (g group) finish() decision {
-	if awaited := durability.Awaited(g.state, g.rec.Name); awaited != "" {
+	if awaited := plan.AwaitedDurability(g.state, g.rec.Name); awaited != "" {
 		return g.wait("waiting for "+awaited, "synchronous durability is not in effect yet")
 	}
 	s, what := g.write(nil), "all servers of group "+g.rec.Name+" are running with the settings in the spec"

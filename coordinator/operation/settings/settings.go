@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
-	"github.com/redfleet/redfleet/coordinator/internal/durability"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -142,7 +141,7 @@ func finishWhenApplied(fleetState fleet.State, op fleet.Operation, groups, other
 	if waits = append(asked, waits...); len(waits) > 0 && !late {
 		return operation.Wait(op, "waiting for "+waits[0]+" to apply the new settings")
 	}
-	awaited := durability.Awaited(fleetState, groups...)
+	awaited := plan.AwaitedDurability(fleetState, groups...)
 	if awaited != "" && !late {
 		return operation.Wait(op, "waiting for "+awaited)
 	}

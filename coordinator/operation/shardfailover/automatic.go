@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/coordinator/internal/copies"
+	"github.com/redfleet/redfleet/coordinator/copies"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"

@@ -11,7 +11,7 @@
 //     field names describes those fields.
 //   - Checks: comments on the Check… constants and in agent/preflight/checks.go.
 //   - Ports: comments on the port constants in internal/fleet.
-//   - Metrics: the calls that emit them, and agent/export/names.go.
+//   - Metrics: the calls that emit them, and agent/metrics/names.go.
 //   - Alerts: the rules and comments in packaging/prometheus/alerts.yml.
 //   - State transitions: fleet.Transitions.
 //

@@ -20,9 +20,9 @@ var metricSections = map[string]struct{ name, commonLabels string }{
 	"coordinator/metrics/group.go": {"groups", "fleet coordinator group"},
 	"coordinator/notify":           {"notifications", "fleet coordinator"},
 	"proxy":                        {"proxy", "fleet proxy node group"},
-	"agent/internal/monitoring":    {"agent", "fleet node"},
-	"agent/export":                 {"instances", "fleet node group instance kind shard"},
-	"agent/export/sentinel.go":     {"sentinel", "fleet node group instance kind"},
+	"agent/metrics/service.go":     {"agent", "fleet node"},
+	"agent/metrics":                {"instances", "fleet node group instance kind shard"},
+	"agent/metrics/sentinel.go":    {"sentinel", "fleet node group instance kind"},
 }
 
 // metricTypes maps the methods of metrics.Samples to Prometheus types.
@@ -31,11 +31,11 @@ var metricTypes = map[string]string{"Gauge": "gauge", "Flag": "gauge", "Counter"
 // TestReferenceMetrics generates the tables in metrics.md from the calls that emit metrics.
 func TestReferenceMetrics(t *testing.T) {
 	rows := map[string][]string{}
-	for _, file := range parse(t, "agent/*.go", "agent/*/*.go", "agent/internal/*/*.go", "coordinator/*.go", "coordinator/*/*.go", "proxy/*.go", "proxy/*/*.go") {
+	for _, file := range parse(t, "agent/*.go", "agent/*/*.go", "coordinator/*.go", "coordinator/*/*.go", "proxy/*.go", "proxy/*/*.go") {
 		section := cmp.Or(metricSections[file.path], metricSections[path.Dir(file.path)])
 		emit := func(name, kind, help string, labels []string) {
 			if strings.HasPrefix(help, "INFO field ") {
-				return // listed by a test in agent/export
+				return // listed by a test in agent/metrics
 			}
 			if section.name == "" || strings.Contains(name+help, notConstant) {
 				t.Errorf("%s: metric %q needs an entry in metricSections, and a constant name and help text", file.path, name)

@@ -20,7 +20,7 @@ func TestAlertRulesLong(t *testing.T) {
 			t.Errorf("promtool %v: %v\n%s", args, err, out)
 		}
 	}
-	kinds := regexp.MustCompile(`Kind = "(\w+)"`).FindAllStringSubmatch(fleettest.ReadFile(t, "../../../coordinator/trouble/trouble.go"), -1)
+	kinds := regexp.MustCompile(`Kind = "(\w+)"`).FindAllStringSubmatch(fleettest.ReadFile(t, "../../../coordinator/assess/problems.go"), -1)
 	if len(kinds) == 0 {
 		t.Error("found no trouble kinds")
 	}

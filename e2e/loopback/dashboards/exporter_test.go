@@ -15,13 +15,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/agent/export"
+	"github.com/redfleet/redfleet/agent/metrics"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
 	"github.com/redfleet/redfleet/internal/redis/redistest"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
-	"github.com/redfleet/redfleet/internal/sys/metrics"
+	sysmetrics "github.com/redfleet/redfleet/internal/sys/metrics"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 	"github.com/redfleet/redfleet/proxy/proxytest"
 )
@@ -79,10 +79,10 @@ func TestSameAsTheExporterLong(t *testing.T) {
 func compare(t *testing.T, program string, s proxytest.Server, sentinel bool) {
 	password, err := secret.NewPassword(proxytest.Password)
 	errtest.Must(t, err)
-	var e export.Exporter
-	e.Set([]export.Target{{Addr: s.Addr, Password: password}})
+	var e metrics.Exporter
+	e.Set([]metrics.Target{{Addr: s.Addr, Password: password}})
 	defer e.Set(nil)
-	ours, theirs := httptest.NewServer(metrics.Handler(e.Collect)), consultest.FreeAddr(t)
+	ours, theirs := httptest.NewServer(sysmetrics.Handler(e.Collect)), consultest.FreeAddr(t)
 	defer ours.Close()
 	fleettest.StartProcess(t, exec.Command("env", "REDIS_PASSWORD="+proxytest.Password, program, "-redis.addr", s.Addr.String(), "-web.listen-address", theirs))
 	theirs = "http://" + theirs + "/metrics"

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/clusterjobs"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/slotmove"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -53,10 +53,10 @@ func (r *moveRig) restartAgent(id string) {
 // failOver promotes the replica of master.
 func (r *moveRig) failOver(master string) {
 	r.t.Helper()
-	successor := slotmove.Followers(r.keeper(nil).Views(r.t.Context()), master)[0]
+	successor := slotmove.Followers(r.runner(nil).Views(r.t.Context()), master)[0]
 	r.must(r.send(successor, "CLUSTER", "FAILOVER", "TAKEOVER").Err())
 	waittest.NoError(r.t, failoverTimeout, func() error {
-		if !slices.Contains(slotmove.Followers(r.keeper(nil).Views(r.t.Context()), successor), master) {
+		if !slices.Contains(slotmove.Followers(r.runner(nil).Views(r.t.Context()), successor), master) {
 			return errors.New("the old master does not follow the new one")
 		}
 		return nil
@@ -68,7 +68,7 @@ func (r *moveRig) failOver(master string) {
 func TestClusterMoveInterruptedLong(t *testing.T) {
 	moveEngines(t, func(t *testing.T, engine string) {
 		r := newMoveRig(t, engine, 10_000)
-		for _, label := range keeper.MoveLabels()[:6] {
+		for _, label := range clusterjobs.MoveLabels()[:6] {
 			for _, point := range []effect.Point{effect.Before, effect.After} {
 				request, from, to := r.nextMove(80)
 				stop := r.startCounters(request.Moves[0].Slots, 10, 2000)
@@ -91,7 +91,7 @@ func TestClusterMoveInterruptedLong(t *testing.T) {
 		request, _, _ := r.nextMove(80)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		hook, _ := moveAt(keeper.LabelSlotImport, effect.Before, func() error { cancel(); return nil })
+		hook, _ := moveAt(clusterjobs.LabelSlotImport, effect.Before, func() error { cancel(); return nil })
 		if err := r.runJob(ctx, request, hook); !errors.Is(err, context.Canceled) {
 			t.Errorf("without its lease: %v", err)
 		}
@@ -107,7 +107,7 @@ func TestClusterMoveKilledLong(t *testing.T) {
 			t.Run(who, func(t *testing.T) {
 				t.Parallel()
 				r := newMoveRig(t, engine, 10_000)
-				for _, label := range keeper.MoveLabels()[:6] {
+				for _, label := range clusterjobs.MoveLabels()[:6] {
 					request, from, to := r.nextMove(80)
 					hook, reached := moveAt(label, effect.After, func() error { return r.kill([]string{from.Myself, to.Myself}[i]) })
 					began := time.Now()
@@ -131,7 +131,7 @@ func TestClusterMoveHalfwayLong(t *testing.T) {
 			slots    fleet.Slots
 		}
 		disown := func(s sides) {
-			for _, v := range r.keeper(nil).Views(t.Context()) {
+			for _, v := range r.runner(nil).Views(t.Context()) {
 				r.send(v.Myself, "CLUSTER", "DELSLOTS", s.slots[0].First)
 			}
 			r.send(s.from, "CLUSTER", "DELSLOTS", s.slots[0].First)
@@ -141,19 +141,19 @@ func TestClusterMoveHalfwayLong(t *testing.T) {
 			after effect.Label
 			then  func(sides)
 		}{
-			{"the source fails over", keeper.LabelSlotKeys, func(s sides) { r.failOver(s.from) }},
-			{"the target fails over", keeper.LabelSlotKeys, func(s sides) { r.failOver(s.to) }},
-			{"both fail over", keeper.LabelSlotKeys, func(s sides) { r.failOver(s.from); r.failOver(s.to) }},
-			{"the target has an old copy", keeper.LabelSlotImport, func(s sides) {
+			{"the source fails over", clusterjobs.LabelSlotKeys, func(s sides) { r.failOver(s.from) }},
+			{"the target fails over", clusterjobs.LabelSlotKeys, func(s sides) { r.failOver(s.to) }},
+			{"both fail over", clusterjobs.LabelSlotKeys, func(s sides) { r.failOver(s.from); r.failOver(s.to) }},
+			{"the target has an old copy", clusterjobs.LabelSlotImport, func(s sides) {
 				key := moveKeys("twice-", s.slots.Lowest(1), 1)[0]
 				r.put(map[string]string{key: "seen"})
 				r.must(r.send(s.to, "ASKING", ";", "SET", key, "old").Err())
 			}},
-			{"an unowned slot with keys on the source", keeper.LabelSlotEpoch, func(s sides) {
+			{"an unowned slot with keys on the source", clusterjobs.LabelSlotEpoch, func(s sides) {
 				r.put(map[string]string{moveKeys("left-", s.slots.Lowest(1), 1)[0]: "left"})
 				disown(s)
 			}},
-			{"the source has keys of a slot that it gave", keeper.LabelSlotGive, func(s sides) {
+			{"the source has keys of a slot that it gave", clusterjobs.LabelSlotGive, func(s sides) {
 				keys := moveKeys("astray-", s.slots.Lowest(1), 2)
 				r.put(map[string]string{keys[0]: "seen"})
 				r.must(r.send(s.from, "CLUSTER", "SETSLOT", s.slots[0].First, "IMPORTING", s.to).Err())
@@ -179,14 +179,14 @@ func TestClusterMoveHalfwayLong(t *testing.T) {
 		// MoveKeys completes or reverts open slots.
 		for _, back := range []bool{false, true} {
 			request, from, to := r.nextMove(10)
-			hook, _ := moveAt(keeper.LabelSlotKeys, effect.After, func() error { return errMoveInterrupted })
+			hook, _ := moveAt(clusterjobs.LabelSlotKeys, effect.After, func() error { return errMoveInterrupted })
 			if err := r.runJob(t.Context(), request, hook); !errors.Is(err, errMoveInterrupted) {
 				t.Fatal(err)
 			}
 			if m := &request.Moves[0]; back {
 				from, to, m.From, m.To = to, from, m.To, m.From
 			}
-			r.must(r.keeper(nil).MoveKeys(t.Context(), request.Moves[0].Slots, from.Myself, to.Myself))
+			r.must(r.runner(nil).MoveKeys(t.Context(), request.Moves[0].Slots, from.Myself, to.Myself))
 			r.checkSlotsClosed()
 			r.finish(request, nil)
 		}
@@ -232,7 +232,7 @@ func TestClusterMoveRefusedLong(t *testing.T) {
 			lower := func() error {
 				return r.send(to.Myself, "CONFIG", "SET", c.setting, c.low, "maxmemory-policy", "noeviction").Err()
 			}
-			hook, _ := moveAt(keeper.LabelSlotExport, effect.After, lower)
+			hook, _ := moveAt(clusterjobs.LabelSlotExport, effect.After, lower)
 			if !c.late {
 				r.must(lower())
 			}
@@ -256,7 +256,7 @@ func TestClusterMoveEmptiesLong(t *testing.T) {
 		masters := r.masters()
 		r.layout.Shards[2].Leaves = true
 		prove := func() error {
-			_, err := r.keeper(nil).Do(t.Context(), operation.Job{Task: operation.TaskProveEmpty})
+			_, err := r.runner(nil).Do(t.Context(), operation.Job{Task: operation.TaskProveEmpty})
 			return err
 		}
 		if err := prove(); err == nil || !strings.Contains(err.Error(), "shard 3 still has slots") {
@@ -323,12 +323,12 @@ func TestClusterMoveAtomicLong(t *testing.T) {
 				request, from, to := r.nextMove(200)
 				request.ByKeys = false
 				passed := map[effect.Label]int{}
-				hook, reached := moveAt(keeper.LabelSlotAtomic, effect.After, func() error { return then(from, to) })
+				hook, reached := moveAt(clusterjobs.LabelSlotAtomic, effect.After, func() error { return then(from, to) })
 				r.finish(request, func(ctx context.Context, l effect.Label, at effect.Point) error {
 					passed[l]++
 					return hook(ctx, l, at)
 				})
-				if t.Logf("%s: %v in %s", name, passed, request.Progress.Took); !*reached || byKeys != (passed[keeper.LabelSlotKeys] > 0) {
+				if t.Logf("%s: %v in %s", name, passed, request.Progress.Took); !*reached || byKeys != (passed[clusterjobs.LabelSlotKeys] > 0) {
 					t.Errorf("%s: it passed %v", name, passed)
 				}
 			}
@@ -362,7 +362,7 @@ func TestClusterMoveCoordinatorsLong(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*failoverTimeout)
 	defer cancel()
 	config := r.coordinatorConfig(1)
-	for _, label := range keeper.MoveLabels()[:6] {
+	for _, label := range clusterjobs.MoveLabels()[:6] {
 		process, err := (&killedProcess{f: r.Fleet, ctx: ctx}).start(killPlan{Coordinator: &config, Label: label, At: effect.After})
 		r.must(err)
 		if err := errors.Join(wantKilled(process.Wait()), ctx.Err()); err != nil {
@@ -397,7 +397,7 @@ func TestClusterMoveSizesLong(t *testing.T) {
 	}
 	refusedEarly := func(request *fleet.ClusterOperation, message string) {
 		t.Helper()
-		_, err := r.keeper(nil).Preflight(t.Context(), *request, time.Minute)
+		_, err := r.runner(nil).Preflight(t.Context(), *request, time.Minute)
 		refused(err, message)
 		if refused(r.runJob(t.Context(), request, nil), message); request.Progress.Slots > 0 {
 			t.Fatalf("slots have moved: %+v", request.Progress)
@@ -422,7 +422,7 @@ func TestClusterMoveSizesLong(t *testing.T) {
 	request, _, to := r.nextMove(1)
 	big = moveKeys("slow-", request.Moves[0].Slots, 1)[0]
 	r.put(map[string]string{big: noise})
-	hook, _ := moveAt(keeper.LabelSlotKeys, effect.Before, func() error { return r.send(to.Myself, "CLIENT", "PAUSE", 2000, "WRITE").Err() })
+	hook, _ := moveAt(clusterjobs.LabelSlotKeys, effect.Before, func() error { return r.send(to.Myself, "CLIENT", "PAUSE", 2000, "WRITE").Err() })
 	refused(r.runJob(t.Context(), request, hook), slotmove.ErrTimeout.Error()+`: key "`+big+`"`)
 	r.finish(request, nil)
 

@@ -17,7 +17,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/clusterjobs"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/slotmove"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -91,8 +91,8 @@ func (r *moveRig) put(values map[string]string) {
 	maps.Copy(r.want, values)
 }
 
-func (r *moveRig) keeper(hook effect.Hook) *keeper.Keeper {
-	k := keeper.Open(keeper.Options{Layout: r.layout, Password: r.pw, Network: redis.Network{}, Effects: effect.New(hook)})
+func (r *moveRig) runner(hook effect.Hook) *clusterjobs.Runner {
+	k := clusterjobs.Open(clusterjobs.Options{Layout: r.layout, Password: r.pw, Network: redis.Network{}, Effects: effect.New(hook)})
 	r.t.Cleanup(k.Close)
 	return k
 }
@@ -100,7 +100,7 @@ func (r *moveRig) keeper(hook effect.Hook) *keeper.Keeper {
 // masters returns the masters once all of them serve and have a replica.
 func (r *moveRig) masters() (masters slotmove.Masters) {
 	r.t.Helper()
-	k := r.keeper(nil)
+	k := r.runner(nil)
 	waittest.NoError(r.t, failoverTimeout, func() (err error) {
 		views := k.Views(r.t.Context())
 		if masters, err = slotmove.FindMasters(r.layout, views, nil); err != nil {
@@ -132,7 +132,7 @@ func (r *moveRig) send(id string, args ...any) *goredis.Cmd {
 
 // runJob runs one move job and stores its progress in request.
 func (r *moveRig) runJob(ctx context.Context, request *fleet.ClusterOperation, hook effect.Hook) error {
-	k := r.keeper(hook)
+	k := r.runner(hook)
 	defer k.Close()
 	result, err := k.Do(ctx, operation.Job{Task: operation.TaskMove, For: fleet.Operation{Cluster: *request}})
 	request.Progress = result.(fleet.SlotProgress)
@@ -181,7 +181,7 @@ func (r *moveRig) check(request *fleet.ClusterOperation) {
 
 func (r *moveRig) checkSlotsClosed() {
 	r.t.Helper()
-	k := r.keeper(nil)
+	k := r.runner(nil)
 	for _, v := range k.Views(r.t.Context()) {
 		if len(v.Open()) > 0 && !v.Self().Replica {
 			r.t.Fatalf("%s has slots %s open", v.Self().Addr, v.Open())

@@ -21,7 +21,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/boot"
 	"github.com/redfleet/redfleet/coordinator/assess"
-	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/clusterjobs"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/repair"
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
@@ -95,7 +95,7 @@ func TestClusterShardFailoverLong(t *testing.T) {
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})
 	asked := make(chan struct{})
 	first := f.StartCoordinator(1, func(ctx context.Context, l effect.Label, at effect.Point) error {
-		if l == keeper.LabelFailover && at == effect.After {
+		if l == clusterjobs.LabelFailover && at == effect.After {
 			close(asked)
 			<-ctx.Done()
 			return ctx.Err()
@@ -188,7 +188,7 @@ func TestClusterAutomaticRepairLong(t *testing.T) {
 	password, err := secret.NewPassword(f.Password())
 	errtest.Must(t, err)
 	dialer := &injector{addr: ms[1].Addr.String(), command: "CLUSTER SETSLOT 16000 NODE " + ms[0].ID}
-	k := keeper.Open(keeper.Options{Layout: state.Cluster("main"), Password: password, Network: redis.Network{Dialer: dialer}})
+	k := clusterjobs.Open(clusterjobs.Options{Layout: state.Cluster("main"), Password: password, Network: redis.Network{Dialer: dialer}})
 	defer k.Close()
 	result, err := k.Do(t.Context(), operation.Job{Task: operation.TaskRepair})
 	errtest.Must(t, err)

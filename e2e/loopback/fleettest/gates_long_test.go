@@ -16,7 +16,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/apply"
-	"github.com/redfleet/redfleet/agent/vitals"
+	"github.com/redfleet/redfleet/agent/metrics"
 	"github.com/redfleet/redfleet/coordinator/operation/rollout"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -130,7 +130,7 @@ func TestChangeCanarySlowDiskLong(t *testing.T) {
 		if l == apply.LabelRestart {
 			slow.Store(true)
 		}
-		if l == vitals.LabelFsync && at == effect.Before && slow.Load() {
+		if l == metrics.LabelFsync && at == effect.Before && slow.Load() {
 			select {
 			case <-time.After(1500 * time.Millisecond):
 			case <-ctx.Done():

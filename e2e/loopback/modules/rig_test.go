@@ -20,7 +20,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/agent"
-	"github.com/redfleet/redfleet/coordinator/keeper"
+	"github.com/redfleet/redfleet/coordinator/clusterjobs"
 	"github.com/redfleet/redfleet/coordinator/switchover"
 	"github.com/redfleet/redfleet/e2e/harness/testmodule"
 	"github.com/redfleet/redfleet/e2e/harness/writetest"
@@ -55,7 +55,7 @@ func newRig(t *testing.T, nodes, withModule int, engines ...string) *rig {
 	r := &rig{Rig: fleettest.NewRig(t), t: t}
 	r.Env = append(r.Env, "REDFLEET_MODULES_DIR="+r.modulesDir(0), "TZ=UTC")
 	r.StartCoordinator(1, func(_ context.Context, l effect.Label, at effect.Point) error {
-		if at == effect.Before && (l == switchover.LabelPause || l == keeper.LabelFailover) {
+		if at == effect.Before && (l == switchover.LabelPause || l == clusterjobs.LabelFailover) {
 			if do := r.switching.Swap(nil); do != nil {
 				(*do)()
 			}

@@ -18,7 +18,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/agent"
-	"github.com/redfleet/redfleet/agent/usage"
+	"github.com/redfleet/redfleet/agent/metrics"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
@@ -189,11 +189,11 @@ func (s *site) checkClients() {
 // checkHTTPS checks that the agent of n3 serves figures only over TLS, and that its certificate is verified.
 func (s *site) checkHTTPS() {
 	report := s.State().Reports["n3"].Report
-	if resp, err := http.Get("http://" + report.HTTP + usage.Path); err != nil || resp.StatusCode != http.StatusBadRequest {
+	if resp, err := http.Get("http://" + report.HTTP + metrics.UsagePath); err != nil || resp.StatusCode != http.StatusBadRequest {
 		s.t.Errorf("in plaintext: %v, %v", resp, err)
 	}
 	report.HTTPSIssuer = strings.Repeat("0", 64)
-	if _, err := usage.Fetch(s.t.Context(), report, ""); err == nil || !strings.Contains(err.Error(), "not from the issuer") {
+	if _, err := metrics.FetchUsage(s.t.Context(), report, ""); err == nil || !strings.Contains(err.Error(), "not from the issuer") {
 		s.t.Errorf("with another issuer: %v", err)
 	}
 }

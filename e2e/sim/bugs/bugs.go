@@ -47,7 +47,7 @@ func All() []Bug {
 			{"agent/apply/start.go", "merged, _ := redisconf.Merge(onDisk, fresh, owned)", "merged, _ := redisconf.Merge(nil, fresh, owned)"},
 		}},
 		{"an agent logs the password", "secrets-stay-secret", "", []Edit{
-			{"agent/internal/secrets/secrets.go", "\tif (s.Version < g.SecretVersion ||", "\tif c.Of(g).Version == 0 {\n\t\tc.Log.Info(\"opened \" + s.Shown.Reveal())\n\t}\n\tif (s.Version < g.SecretVersion ||"},
+			{"agent/secrets/secrets.go", "\tif (s.Version < g.SecretVersion ||", "\tif c.Of(g).Version == 0 {\n\t\tc.Log.Info(\"opened \" + s.Shown.Reveal())\n\t}\n\tif (s.Version < g.SecretVersion ||"},
 		}},
 		{"a plan does not go above the epochs in the reports", "resumable", "consul-rollback", []Edit{
 			{"coordinator/plan/goals.go", "highest = max(highest, r.Report.Epoch)", "_ = r.Report.Epoch"},
@@ -99,7 +99,7 @@ func All() []Bug {
 		}},
 		{"a replica that is behind or was paused stays eligible", "newest-wins", "freeze-host target=first", []Edit{
 			{"agent/converge/eligibility.go", "case mustBar(g, in):", "case false && mustBar(g, in):"},
-			{"agent/internal/positions/round.go", "if ro.paused && eligible &&", "if false && ro.paused && eligible &&"},
+			{"agent/positions/round.go", "if ro.paused && eligible &&", "if false && ro.paused && eligible &&"},
 		}},
 		{"a copy leads although another node holds a later one", "newest-wins", "power-off target=first", []Edit{
 			{"internal/ha/newest/rule.go", "return a.After(other.Position) &&", "return false && a.After(other.Position) &&"},

@@ -40,13 +40,13 @@ func inSynchronous() []Bug {
 			{insync + "busy.go", "s.Reachable", "false"},
 		}},
 		{"a working master counts as hung", "busy-master", InSynchronous, []Edit{
-			{"agent/internal/member/hang.go", "case kernel.Sleeping:", "case kernel.Sleeping, kernel.Working:"},
+			{"agent/synchronous/hang.go", "case kernel.Sleeping:", "case kernel.Sleeping, kernel.Working:"},
 		}},
 		{"a hung master counts as busy", "hung-master", InSynchronous, []Edit{
-			{"agent/internal/member/hang.go", "h.stillFor < limit", "h.stillFor < 10*limit"},
+			{"agent/synchronous/hang.go", "h.stillFor < limit", "h.stillFor < 10*limit"},
 		}},
 		{"a replaced master stays blocked", "hung-master", InSynchronous, []Edit{
-			{"agent/internal/blocked/watch.go", "!w.wasMaster()", "true"},
+			{"agent/blocked/watch.go", "!w.wasMaster()", "true"},
 		}},
 	}
 }

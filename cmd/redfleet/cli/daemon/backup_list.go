@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/coordinator/api"
 	"github.com/redfleet/redfleet/coordinator/backups"
-	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/coordinator/snapshot"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/data/backup"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
@@ -23,7 +23,7 @@ const listTimeout = 20 * time.Second
 
 // backupListEndpoint serves `backup list` for the store in a group's spec. Unlike the command, it uses the
 // coordinator's key and store credentials, so the caller cannot name a store.
-func backupListEndpoint(cfg specfile.CoordinatorConfig, snapshots *picture.Follower) api.Command {
+func backupListEndpoint(cfg specfile.CoordinatorConfig, snapshots *snapshot.Follower) api.Command {
 	const name = "backup list"
 	list := func(ctx context.Context, call api.Call) error {
 		ctx, cancel := context.WithTimeout(ctx, listTimeout)

@@ -25,7 +25,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/metrics"
 	"github.com/redfleet/redfleet/coordinator/notify"
 	"github.com/redfleet/redfleet/coordinator/page"
-	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/coordinator/snapshot"
 	"github.com/redfleet/redfleet/internal/config/keystore"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/audit"
@@ -175,7 +175,7 @@ func runCoordinator(ctx context.Context, app *cmdutil.App, cfg specfile.Coordina
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var announcing sync.WaitGroup
-	announcing.Go(func() { picture.Announce(ctx, client, cfg.Fleet, cfg.Name) })
+	announcing.Go(func() { snapshot.Announce(ctx, client, cfg.Fleet, cfg.Name) })
 	defer func() { cancel(); announcing.Wait(); client.Close() }()
 	return coordinator.Run(ctx, coordinator.Options{Config: cfg, Log: log, Journaled: notify.Journaled(cfg),
 		Wake: agent.Wake, EnginePaths: cmdutil.EnginePaths()})
@@ -195,7 +195,7 @@ func StartServices(ctx context.Context, app *cmdutil.App, cfg specfile.Coordinat
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	snapshots := picture.Follow(client, cfg.Fleet)
+	snapshots := snapshot.Follow(client, cfg.Fleet)
 	running.Go(func() { snapshots.Run(ctx) })
 	running.Go(func() { audit.Maintain(ctx, client, fleet.KeysOf(cfg.Fleet), log) })
 	var notified notify.Counts

@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/coordinator/api"
 	"github.com/redfleet/redfleet/coordinator/page"
-	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/coordinator/snapshot"
 	"github.com/redfleet/redfleet/internal/escape/terminal"
 )
 
@@ -40,7 +40,7 @@ caller can reach it. Every request uses the token in $CONSUL_HTTP_TOKEN_FILE.`,
 			}
 			ctx, cancel := context.WithCancel(cmd.Context())
 			defer cancel()
-			snapshots := picture.Follow(client, name)
+			snapshots := snapshot.Follow(client, name)
 			go snapshots.Run(ctx)
 			server := api.New(api.Options{Fleet: name, Coordinator: host, Version: app.Version, Client: client, Snapshots: snapshots,
 				Page: page.Handler(), Log: log,
