@@ -17,8 +17,8 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/adoption"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // AdoptRequest is the request of [Client.Adopt].
@@ -194,7 +194,7 @@ func (a *adopter) adopt(ctx context.Context, found []adopt.Finding) error {
 	}
 	question := "Adopt this group?"
 	if a.All {
-		question = fmt.Sprintf("Adopt %s?", health.Count(len(found), "group"))
+		question = fmt.Sprintf("Adopt %s?", text.Count(len(found), "group"))
 	}
 	if a.s.confirm(ctx, a.Yes, question) != nil {
 		return errors.New("nothing was changed")
@@ -265,7 +265,7 @@ func refusedInSurvey(found []adopt.Finding) error {
 		return nil
 	}
 	return fmt.Errorf("%s cannot be adopted, for the reasons shown: %s",
-		health.Count(len(refused), "group"), health.List(refused))
+		text.Count(len(refused), "group"), text.List(refused))
 }
 
 func refusedAdoption(found []adopt.Finding, all bool) error {

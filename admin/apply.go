@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/data/restore"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // ApplyOptions are the parameters of the commands that write a spec.
@@ -184,7 +184,7 @@ func describeRisks(p specdiff.Plan) (risks []string) {
 	add := func(format string, args ...any) { risks = append(risks, fmt.Sprintf(format, args...)) }
 	if rolled := ChangedGroups(p, true); len(rolled) > 0 {
 		add("This needs a rolling restart of %s. Each master is switched over before it restarts, "+
-			"which pauses writes for about 0.3 s.", health.Count(len(rolled), "group"))
+			"which pauses writes for about 0.3 s.", text.Count(len(rolled), "group"))
 	}
 	for _, s := range p.Set {
 		if u := s.Upgrade; u != nil && u.NoReturn != "" {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/data/backup"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // BackupRequest is the request of [Client.Backup].
@@ -142,13 +142,13 @@ func (c *Client) BackupExpire(ctx context.Context, r BackupExpireRequest, ui UI)
 func (e BackupExpiry) Describe() string {
 	var what []string
 	if len(e.Backups) > 0 {
-		what = append(what, fmt.Sprintf("%s (%s)", health.Count(len(e.Backups), "backup"), strings.Join(Abbreviate(e.Backups), ", ")))
+		what = append(what, fmt.Sprintf("%s (%s)", text.Count(len(e.Backups), "backup"), strings.Join(Abbreviate(e.Backups), ", ")))
 	}
 	if len(e.Unfinished) > 0 {
-		what = append(what, "the files of "+health.Count(len(e.Unfinished), "interrupted backup"))
+		what = append(what, "the files of "+text.Count(len(e.Unfinished), "interrupted backup"))
 	}
 	if e.LogParts > 0 {
-		what = append(what, health.Count(e.LogParts, "part")+" of the log")
+		what = append(what, text.Count(e.LogParts, "part")+" of the log")
 	}
-	return fmt.Sprintf("%s, %s in total; kept: %s", strings.Join(what, ", "), health.Bytes(e.Size), health.Count(e.Kept, "backup"))
+	return fmt.Sprintf("%s, %s in total; kept: %s", strings.Join(what, ", "), text.Bytes(e.Size), text.Count(e.Kept, "backup"))
 }

@@ -20,10 +20,10 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/coordinator/slotmove"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // ClusterChange holds the parameters that all scaling commands share.
@@ -148,7 +148,7 @@ func (s *Session) preflightMoves(ctx context.Context, now fleet.State, doc *Scal
 	case err != nil:
 		doc.Warnings = append(doc.Warnings, fmt.Sprintf("key sizes and free memory were not checked (%v); %s", err, later))
 	case unmeasured > 0:
-		doc.Warnings = append(doc.Warnings, fmt.Sprintf("the sizes of %s were only estimated; %s", health.Count(int(unmeasured), "key"), later))
+		doc.Warnings = append(doc.Warnings, fmt.Sprintf("the sizes of %s were only estimated; %s", text.Count(int(unmeasured), "key"), later))
 	}
 }
 
@@ -227,7 +227,7 @@ func (r ClusterScaleRequest) plan(now fleet.State, g fleet.GroupSpec) (ScalingRe
 	doc := planScale(now, want)
 	scaling := slices.ContainsFunc(operation.Open(now), func(op fleet.Operation) bool { return op.Kind == fleet.OperationScale && op.Groups[0] == g.Name })
 	if len(doc.Refused) == 0 && !doc.Changes() && !scaling && g.SameSize(want) && now.Groups[g.Name].Cluster.Into(g).SameSize(want) {
-		doc.needless = fmt.Sprintf("cluster %s already has %s with %s each", g.Name, health.Count(g.Shards, "shard"), health.Count(g.Copies()-1, "replica"))
+		doc.needless = fmt.Sprintf("cluster %s already has %s with %s each", g.Name, text.Count(g.Shards, "shard"), text.Count(g.Copies()-1, "replica"))
 	}
 	return doc, nil
 }

@@ -10,9 +10,9 @@ import (
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/redis/shards"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 const (
@@ -98,10 +98,10 @@ func (c *Comparison) verdict() error {
 	}
 	switch {
 	case differing > 0:
-		return &Error{Code: ExitCheckFailed, Err: fmt.Errorf("found differences on %s", health.Count(differing, "replica")),
+		return &Error{Code: ExitCheckFailed, Err: fmt.Errorf("found differences on %s", text.Count(differing, "replica")),
 			Next: "to replace their data with the master's: redfleet compare " + c.Group + " --repair"}
 	case failed > 0:
-		return fmt.Errorf("%s could not be compared; see: redfleet status %s", health.Count(failed, "replica"), c.Group)
+		return fmt.Errorf("%s could not be compared; see: redfleet status %s", text.Count(failed, "replica"), c.Group)
 	}
 	return nil
 }

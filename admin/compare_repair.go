@@ -9,7 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // resyncTimeout counts from the last progress of the group's servers.
@@ -88,5 +88,5 @@ func (c Comparison) Agreement() string {
 	return fmt.Sprintf("the replicas agree against the master on %s, so the master may be the copy that is wrong. "+
 		"A repair keeps the master's data; to keep the replicas' data instead, first run: "+
 		"redfleet failover %s --skip-gate copies",
-		health.Count(int(sum), "difference"), c.Group)
+		text.Count(int(sum), "difference"), c.Group)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // editor holds a fleet that a command has read in order to change it.
@@ -176,7 +176,7 @@ func (e *editor) put(ctx context.Context, rec fleet.SpecRecord, along ...consul.
 	}
 	index, err := change.Write(ctx, e.s.client, along...)
 	if errors.Is(err, consul.ErrTooLarge) && !e.stored.ByGroup {
-		return fmt.Errorf("%w; nothing was changed. A spec with %s must be stored as one record per group: redfleet fleet migrate %s", err, health.Count(len(rec.Spec.Groups), "group"), rec.Spec.Fleet.Name)
+		return fmt.Errorf("%w; nothing was changed. A spec with %s must be stored as one record per group: redfleet fleet migrate %s", err, text.Count(len(rec.Spec.Groups), "group"), rec.Spec.Fleet.Name)
 	}
 	if err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/policy"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // The exit codes, which scripts rely on; docs/reference/cli.md lists them.
@@ -59,7 +59,7 @@ type InvalidSpecError struct {
 }
 
 func (e *InvalidSpecError) Error() string {
-	return fmt.Sprintf("%s cannot be used: %s; nothing was changed", e.Source, health.Count(len(e.Problems), "error"))
+	return fmt.Sprintf("%s cannot be used: %s; nothing was changed", e.Source, text.Count(len(e.Problems), "error"))
 }
 
 // WithCode attaches an exit code to err, which may be nil.
@@ -213,7 +213,7 @@ func CheckName(kind string, names ...string) error {
 
 // DidYouMean returns a suggestion to append to an error about an unknown word, or "".
 func DidYouMean(word string, known []string) string {
-	if near, ok := fleet.Nearest(word, known); ok {
+	if near, ok := text.Nearest(word, known); ok {
 		return fmt.Sprintf("; did you mean %q?", near)
 	}
 	return ""

@@ -15,9 +15,9 @@ import (
 	"github.com/redfleet/redfleet/coordinator/switchover"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	decide "github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // ShardFailover is the JSON output of failover for a cluster.
@@ -176,7 +176,7 @@ func (f *failoverRun) awaitShards(ctx context.Context, d *ShardFailover) error {
 		}
 	}
 	if places := cluster.ZonesAtRisk(assess.Cluster(state.Records, f.Group)); len(places) > 0 && len(d.Warnings) == 0 {
-		d.Warnings = append(d.Warnings, "the cluster would not survive the loss of "+health.Either(places)+
+		d.Warnings = append(d.Warnings, "the cluster would not survive the loss of "+text.Either(places)+
 			" now; the coordinator rebalances the masters after a minute")
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/data/importer"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // ImportRequest is the request of [Client.Import].
@@ -144,7 +144,7 @@ func (s *Session) importKeys(ctx context.Context, r ImportRequest, g LiveGroup, 
 	case err != nil:
 		return result, fmt.Errorf("%w; the source is still serving; to start over, add: --overwrite %s", err, group)
 	}
-	if err := s.RecordEvent(ctx, group, "import completed: "+health.Count(int(result.Keys), "key"), "from "+from.String()); err != nil {
+	if err := s.RecordEvent(ctx, group, "import completed: "+text.Count(int(result.Keys), "key"), "from "+from.String()); err != nil {
 		result.Warnings = append(result.Warnings, "cannot record the import in the event history: "+err.Error())
 	}
 	return result, nil

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // describeDurability describes each way in which the target protects data less than the source.
@@ -31,7 +31,7 @@ func (p *movePreview) describeDurability() (lines []string) {
 			`then lost (on_isolation = "continue").`)
 	}
 	if before, after := p.source.Copies(), p.target.Copies(); after < before {
-		lines = append(lines, fmt.Sprintf("Each key will have %s instead of %d.", health.Count(after, "copy"), before))
+		lines = append(lines, fmt.Sprintf("Each key will have %s instead of %d.", text.Count(after, "copy"), before))
 	}
 	if before, after := p.from.settings["maxmemory-policy"], p.to.settings["maxmemory-policy"]; before != after {
 		lines = append(lines, fmt.Sprintf("At its memory limit, group %s applies maxmemory-policy %s instead of %s.",

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/traffic"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/text"
 	"github.com/redfleet/redfleet/proxy/relay"
 )
 
@@ -114,10 +114,10 @@ func (p *movePreview) describeMisfits(clients traffic.Samples) (lines []string) 
 	}
 	open, connections, outdated := clients.OpenMisfits(cluster)
 	for _, m := range open {
-		lines = append(lines, describeMisfit(m, health.Count(m.Count, "open connection")+", such as "+m.Client))
+		lines = append(lines, describeMisfit(m, text.Count(m.Count, "open connection")+", such as "+m.Client))
 	}
 	for _, m := range sampled {
-		lines = append(lines, describeMisfit(m, "sampled "+health.Count(m.Count, "time")))
+		lines = append(lines, describeMisfit(m, "sampled "+text.Count(m.Count, "time")))
 	}
 	for _, db := range p.databasesWithKeys() {
 		if db > cluster.LastDB {
@@ -131,7 +131,7 @@ func (p *movePreview) describeMisfits(clients traffic.Samples) (lines []string) 
 	lines = append(lines, p.describeCounts(clients.Calls(), cluster)...)
 	lines = append(lines, p.gaps...)
 	if n := clients.Uncounted(); n > 0 {
-		lines = append(lines, "Not examined: the command counts of "+health.Count(n, "server")+".")
+		lines = append(lines, "Not examined: the command counts of "+text.Count(n, "server")+".")
 	}
 	for _, name := range outdated {
 		lines = append(lines, "Not examined: the connections of proxy "+name+"; upgrade redfleet on its host.")
@@ -139,8 +139,8 @@ func (p *movePreview) describeMisfits(clients traffic.Samples) (lines []string) 
 	uptime, _ := time.ParseDuration(p.from.info["uptime_in_seconds"] + "s")
 	return append(lines, fmt.Sprintf("Examined: %s of the proxies, the servers' connections and settings, their "+
 		"command counts (the master started %s ago), and a sample of %s from up to %s. The keys of commands outside "+
-		"the sample are not known.", health.Count(connections, "open connection"), fleet.Duration(uptime),
-		health.Count(commands, "command"), traffic.ProxyWindow))
+		"the sample are not known.", text.Count(connections, "open connection"), fleet.Duration(uptime),
+		text.Count(commands, "command"), traffic.ProxyWindow))
 }
 
 func (p *movePreview) databasesWithKeys() (databases []int) {
@@ -178,7 +178,7 @@ func (p *movePreview) describeCounts(calls map[string]int, cluster traffic.Clust
 		sorts    = "Check that SORT is not used with BY, GET or STORE"
 		slots    = "Check that the keys of each of these commands or transactions are in one slot"
 	)
-	databases := database + health.Count(cluster.LastDB+1, "database")
+	databases := database + text.Count(cluster.LastDB+1, "database")
 	byAdvice := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(calls)) {
 		_, exists := p.to.commands[name]
@@ -196,7 +196,7 @@ func (p *movePreview) describeCounts(calls map[string]int, cluster traffic.Clust
 		case name == "exec", name == "ssubscribe", slices.Contains(p.to.multiKey, name) && !traffic.Splits(upper):
 			advice = slots
 		}
-		byAdvice[advice] = append(byAdvice[advice], fmt.Sprintf("%s (%s)", upper, health.Count(calls[name], "call")))
+		byAdvice[advice] = append(byAdvice[advice], fmt.Sprintf("%s (%s)", upper, text.Count(calls[name], "call")))
 	}
 	for _, advice := range []string{always, databases, scripts, sorts, slots} {
 		if names := byAdvice[advice]; names != nil {

@@ -17,8 +17,8 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/rotation"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // KeepOldKey is reported before the old key is retired, because backups are not re-encrypted.
@@ -140,7 +140,7 @@ func (c *Client) KeyRotate(ctx context.Context, r KeyRotateRequest, ui UI) (_ *R
 		return nil, err
 	}
 	s.ui.Progress("note: " + KeepOldKey)
-	question := fmt.Sprintf("The passwords of %s will be re-encrypted with the key %s. Continue?", health.Count(len(secrets), "group"), key.Newest())
+	question := fmt.Sprintf("The passwords of %s will be re-encrypted with the key %s. Continue?", text.Count(len(secrets), "group"), key.Newest())
 	if err := s.confirm(ctx, r.Yes, question); err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // raiseTimeout limits the wait for the servers to get a higher memory limit.
@@ -21,7 +22,7 @@ func (s *Session) chosenLimit(state fleet.State, g fleet.GroupSpec) *shards.Chos
 		return nil
 	}
 	raise := func(ctx context.Context, limit int64) error {
-		s.progressf("raising the chosen maxmemory of group %s to %s, so that the data fits", g.Name, health.Bytes(limit))
+		s.progressf("raising the chosen maxmemory of group %s to %s, so that the data fits", g.Name, text.Bytes(limit))
 		if err := s.raiseMemory(ctx, g, limit); err != nil {
 			return fmt.Errorf(`the data needs maxmemory = "%dmb" in [group.config], and the chosen limit cannot be raised: %w`, limit>>20, err)
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // FleetMigrateRequest is the request of [Client.FleetMigrate].
@@ -60,14 +60,14 @@ func (c *Client) FleetMigrate(ctx context.Context, r FleetMigrateRequest, ui UI)
 		effect = "per group. Coordinators and command-line binaries of version 0.1.0,\n" +
 			"including any that are not running now, will be unable to read it; --back reverts this."
 	}
-	question := fmt.Sprintf("The spec of fleet %s (%s) will be stored %s\nContinue?", s.name, health.Count(m.Groups, "group"), effect)
+	question := fmt.Sprintf("The spec of fleet %s (%s) will be stored %s\nContinue?", s.name, text.Count(m.Groups, "group"), effect)
 	if err := s.confirm(ctx, r.Yes, question); err != nil {
 		return m, err
 	}
 	rec := e.stored.Record
 	rec.Format, rec.Spec.Fleet.Name, e.stored.ByGroup = fleet.Format, s.name, !r.Back // even if there is no spec yet
 	if err := e.write(ctx, rec); errors.Is(err, consul.ErrTooLarge) {
-		return nil, fmt.Errorf("a spec with %s is too large for that format; nothing was changed", health.Count(m.Groups, "group"))
+		return nil, fmt.Errorf("a spec with %s is too large for that format; nothing was changed", text.Count(m.Groups, "group"))
 	} else if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/data/restore"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // RestoreRequest is the request of [Client.Restore]. Its Group is the target, and its From is ignored.
@@ -199,7 +199,7 @@ func refuseMatch(p restore.Plan) error {
 			"data by deleting the key redfleet:copy:unfinished")
 	case p.Match.Keys() == 0 && p.Match.Expired.Keys > 0:
 		return fmt.Errorf("no unexpired key matches, and %s expired; if they were renewed later, choose a time just before "+
-			"the deletion with --to, or a later backup with --backup", health.Count(int(p.Match.Expired.Keys), "matching key"))
+			"the deletion with --to, or a later backup with --backup", text.Count(int(p.Match.Expired.Keys), "matching key"))
 	case p.Match.Keys() == 0:
 		return errors.New("no unexpired key matches. The pattern must match the whole name, such as 'user:*'; " +
 			"if the keys were already deleted at that time, choose an earlier one with --to or --backup")
@@ -239,7 +239,7 @@ func (r *restoreRun) copyKeys(ctx context.Context, prepared *restore.Restore, ov
 	if done.Matched != nil {
 		restored = done.Matched.Restored
 	}
-	if err := record("restore completed: " + health.Count(int(restored), "key")); err != nil {
+	if err := record("restore completed: " + text.Count(int(restored), "key")); err != nil {
 		r.s.warn("the restore completed, but could not be recorded in redfleet events: " + err.Error())
 	}
 	return done, nil

@@ -17,7 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/data/restore"
 	"github.com/redfleet/redfleet/internal/data/tempserver"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // restoreSource is the backup or data files that a request selects.
@@ -113,7 +113,7 @@ func (r *restoreRun) find(ctx context.Context, b groupBackups, to time.Time) (ba
 		"  --to latest      every logged write, until %s\n"+
 		"  --to TIME        the writes before that time, to undo a mistake\n"+
 		"  --backup latest  only the backup: %s as of %s",
-		m.ID, found.At.Format(time.RFC3339), health.Count(int(m.Keys()), "key"), m.At.UTC().Format(time.RFC3339))
+		m.ID, found.At.Format(time.RFC3339), text.Count(int(m.Keys()), "key"), m.At.UTC().Format(time.RFC3339))
 }
 
 // explainMissing adds hints to a backup.ErrNone error.

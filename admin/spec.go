@@ -18,8 +18,8 @@ import (
 	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/sys/textfile"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Engines selects the local binaries that validate directives or load data.
@@ -76,15 +76,15 @@ func (c *Client) Plan(ctx context.Context, r PlanRequest, ui UI) (_ *specdiff.Sa
 	if err := checkPlanFile(r.Out, r.File); err != nil {
 		return nil, err
 	}
-	source, text, err := s.readSource(r.Source)
+	source, content, err := s.readSource(r.Source)
 	if err != nil {
 		return nil, err
 	}
-	if specdiff.IsSaved(text) {
+	if specdiff.IsSaved(content) {
 		return nil, fmt.Errorf("%s is JSON and looks like a saved plan; pass a TOML spec, or run the plan with redfleet apply", source)
 	}
 	a := s.newApplier(ApplyOptions{PlanOptions: r.PlanOptions})
-	p, err := a.plan(ctx, source, text)
+	p, err := a.plan(ctx, source, content)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (c *Client) Plan(ctx context.Context, r PlanRequest, ui UI) (_ *specdiff.Sa
 	}
 	switch {
 	case len(p.Refused) > 0:
-		err = fmt.Errorf("the spec cannot be applied: %s", health.Count(len(p.Refused), "refusal"))
+		err = fmt.Errorf("the spec cannot be applied: %s", text.Count(len(p.Refused), "refusal"))
 	case r.Out != "":
 		err = s.savePlan(p.saved, r.Out)
 	}
@@ -162,7 +162,7 @@ func (c *Client) SpecCheck(ctx context.Context, r SpecCheckRequest, ui UI) (_ *S
 		return nil, err
 	}
 	if s.reportProblems(r.File, found); !found.OK() {
-		err = fmt.Errorf("%s cannot be used: %s", r.File, health.Count(len(found.Errors), "error"))
+		err = fmt.Errorf("%s cannot be used: %s", r.File, text.Count(len(found.Errors), "error"))
 	}
 	list := func(items []string) []string { return append([]string{}, items...) }
 	return &SpecCheck{File: r.File, Valid: found.OK(), Fleet: found.Spec.Fleet.Name, Groups: len(found.Spec.Groups),

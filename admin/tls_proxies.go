@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // proxyUpdateTimeout limits the wait for proxies, because one that has died counts as alive until its session expires.
@@ -32,7 +32,7 @@ func (e *editor) changeCertificates(ctx context.Context, op fleet.Operation, w W
 		})
 	}
 	if len(behind) > 0 {
-		e.s.progressf("still pending on the proxies %s; check their connection to Consul", health.List(behind))
+		e.s.progressf("still pending on the proxies %s; check their connection to Consul", text.List(behind))
 	} else if !errors.Is(err, errVerified) {
 		e.s.progressf("cannot tell whether the proxies have the change: %v", err)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // The preflight checks that notice an unmanaged Redis.
@@ -45,7 +45,7 @@ func (r *run) adoptAdvice() string {
 	}
 	return fmt.Sprintf("Redis is already set up on %s. To take it over while it runs, delete the new [[group]] and its "+
 		"[group.*] tables from %s, deploy again, and run: redfleet adopt --all --dry-run. To run a new group alongside "+
-		"it, give that group other ports", health.List(namesOf(hosts)), r.path(setup.SpecFile))
+		"it, give that group other ports", text.List(namesOf(hosts)), r.path(setup.SpecFile))
 }
 
 // adoptionNotes names the hosts with a Redis to adopt, and the adopted groups that the spec file lacks.

@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
 	"github.com/redfleet/redfleet/internal/escape"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // consulTimeout limits each wait for Consul. A new server gets its vote after 10 s.
@@ -71,7 +71,7 @@ func (r *run) checkQuorum() error {
 	}
 	if len(intact) > 0 {
 		return fmt.Errorf("Consul has lost its quorum: of its servers, only %s still has its data; follow HashiCorp's outage recovery first",
-			health.List(namesOf(intact)))
+			text.List(namesOf(intact)))
 	}
 	return fmt.Errorf("no Consul server has its data, although the fleet is running; delete all files in %s except management.token, "+
 		"run deploy again to set up an empty Consul, and then follow \"Consul is lost\" in the manual", r.secretPath("tokens"))

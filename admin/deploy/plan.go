@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/admin/setup"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/escape"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // minSystemd is the first version with LoadCredential.
@@ -129,7 +129,7 @@ func (d *directory) planPackages(p *hostPlan, h specfile.Host, f facts) error {
 	p.upgrade = p.own().name != "" && f.serving()
 	switch {
 	case !fits && len(offered) > 0:
-		return fmt.Errorf("the host needs an %s .%s package, but %s has redfleet only as %s", f.arch, f.format, setup.HostsFile, health.List(offered))
+		return fmt.Errorf("the host needs an %s .%s package, but %s has redfleet only as %s", f.arch, f.format, setup.HostsFile, text.List(offered))
 	case f.outdated && p.own().name == "":
 		return fmt.Errorf("redfleet %s is too old for deploy; name a newer package under packages in %s", f.installed[ownPackage], d.path(setup.HostsFile))
 	case !fits && f.installed[ownPackage] == "" && (h.Has(specfile.RoleNode) || h.Has(specfile.RoleProxy)):
@@ -192,17 +192,17 @@ const (
 )
 
 func (h *host) changePackages() string {
-	text := "install redfleet " + h.plan.own().version
+	line := "install redfleet " + h.plan.own().version
 	switch installed := h.facts.installed[ownPackage]; {
 	case h.plan.own().name == "":
-		return "install " + health.Count(len(h.plan.packages), "package")
+		return "install " + text.Count(len(h.plan.packages), "package")
 	case installed != "":
-		text = "upgrade redfleet from " + installed + " to " + h.plan.own().version
+		line = "upgrade redfleet from " + installed + " to " + h.plan.own().version
 	}
 	if others := len(h.plan.packages) - 1; others > 0 {
-		text += ", with " + health.Count(others, "other package")
+		line += ", with " + text.Count(others, "other package")
 	}
-	return text
+	return line
 }
 
 func (h *host) changeConsul() string {
@@ -219,9 +219,9 @@ func (h *host) changeConsul() string {
 
 func (h *host) changeJoin() string {
 	if h.facts.serving() {
-		return "update the settings for " + health.List(h.Roles)
+		return "update the settings for " + text.List(h.Roles)
 	}
-	return "join as " + health.List(h.Roles)
+	return "join as " + text.List(h.Roles)
 }
 
 func changeDisable(role string) string { return "stop the " + role }

@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 const (
@@ -170,7 +170,7 @@ func (r *run) evaluatePorts(t *portTest, h *host, ports []port) (err error) {
 		}
 	}
 	describe := func(blocks bool) string {
-		return fmt.Sprintf("reachable: %s cannot connect to TCP port %s", health.List(slices.Sorted(maps.Keys(sources[blocks]))), health.List(closed[blocks]))
+		return fmt.Sprintf("reachable: %s cannot connect to TCP port %s", text.List(slices.Sorted(maps.Keys(sources[blocks]))), text.List(closed[blocks]))
 	}
 	if len(closed[true]) > 0 {
 		err = errors.Join(err, errors.New(describe(true)+"; open them in the firewall"))

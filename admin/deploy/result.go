@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Result is the JSON of `deploy`, `pull` and `uninstall`.
@@ -69,9 +69,9 @@ func (s *session) newResult() *Result {
 
 func (s *session) hostNames() string {
 	if len(s.all) > 5 {
-		return health.Count(len(s.all), "host")
+		return text.Count(len(s.all), "host")
 	}
-	return health.List(namesOf(s.all))
+	return text.List(namesOf(s.all))
 }
 
 func namesOf(hosts []*host) (names []string) {
@@ -152,7 +152,7 @@ func (r *run) describeAccess(result *Result) {
 		result.TokenFile = r.TokenFile(policy.RoleOperator)
 	}
 	if slices.Sort(open); len(open) > 0 {
-		result.Notes = append(result.Notes, fmt.Sprintf("%s; set secure = true in %s to require TLS", health.List(slices.Compact(open)), r.path(setup.HostsFile)))
+		result.Notes = append(result.Notes, fmt.Sprintf("%s; set secure = true in %s to require TLS", text.List(slices.Compact(open)), r.path(setup.HostsFile)))
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // UninstallRequest is the request of [Uninstall].
@@ -52,7 +52,7 @@ func Uninstall(ctx context.Context, caller admin.Caller, request UninstallReques
 	if request.DeleteData {
 		question, change = "ALL ITS DATA ON THESE HOSTS WILL BE DELETED.", "uninstall, and delete the data"
 	}
-	question = fmt.Sprintf("Fleet %s will be stopped and uninstalled on %s. %s Continue?", s.Fleet, health.List(namesOf(leaving)), question)
+	question = fmt.Sprintf("Fleet %s will be stopped and uninstalled on %s. %s Continue?", s.Fleet, text.List(namesOf(leaving)), question)
 	if !request.Yes && !ui.Confirm(ctx, admin.Question{Text: question}) {
 		return nil, admin.WithCode(admin.ExitPending, admin.ErrNotConfirmed)
 	}
@@ -120,14 +120,14 @@ func (s *session) findHosts(ctx context.Context, names []string) (dead []string,
 		}
 	}
 	if len(dead) > 0 && len(dead) < len(names) {
-		err = cmp.Or(err, fmt.Errorf("%s cannot be reached; remove dead and running hosts with separate commands", health.List(dead)))
+		err = cmp.Or(err, fmt.Errorf("%s cannot be reached; remove dead and running hosts with separate commands", text.List(dead)))
 	}
 	return dead, err
 }
 
 // uninstallDead removes hosts that cannot be reached from the fleet.
 func (s *session) uninstallDead(ctx context.Context, names []string, request UninstallRequest) (*Result, error) {
-	question := fmt.Sprintf("%s seems to be dead, and will be permanently removed from its groups and from Consul. Continue?", health.List(names))
+	question := fmt.Sprintf("%s seems to be dead, and will be permanently removed from its groups and from Consul. Continue?", text.List(names))
 	if !request.Yes && !s.ui.Confirm(ctx, admin.Question{Text: question}) {
 		return nil, admin.WithCode(admin.ExitPending, admin.ErrNotConfirmed)
 	}
@@ -268,7 +268,7 @@ func (s *session) describeUninstall(leaving []*host, change string, deleted bool
 	}
 	switch {
 	case len(leaving) < len(s.all):
-		result.Notes = append(result.Notes, fmt.Sprintf("remove %s from %s, or the next deploy installs it again", health.List(namesOf(leaving)), s.path(setup.HostsFile)))
+		result.Notes = append(result.Notes, fmt.Sprintf("remove %s from %s, or the next deploy installs it again", text.List(namesOf(leaving)), s.path(setup.HostsFile)))
 	case !deleted:
 		result.Notes = append(result.Notes, fmt.Sprintf("the data is still on the hosts, and redfleet deploy %s "+
 			"starts the fleet again", escape.Shell(s.Dir)))

@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/policy"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 const (
@@ -198,7 +198,7 @@ func (p *planner) proxyRoutes(ctx context.Context) error {
 		p.plan.Notes = append(p.plan.Notes, fmt.Sprintf("Consul has no routes for fleet %s: no group has served yet, the coordinators "+
 			"are too old to support proxies, or the fleet name is wrong. The proxy serves each group once it has a route", c.Fleet))
 	case len(routed) > 0 && len(unknown) > 0:
-		p.plan.Notes = append(p.plan.Notes, fmt.Sprintf("the proxy is waiting for %s; so far fleet %s has only %s", health.List(unknown), c.Fleet, health.List(routed)))
+		p.plan.Notes = append(p.plan.Notes, fmt.Sprintf("the proxy is waiting for %s; so far fleet %s has only %s", text.List(unknown), c.Fleet, text.List(routed)))
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/topology"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // The fixed names and ports of a lab. Each node has a loopback address of its
@@ -108,7 +109,7 @@ func (p Plan) validate() error {
 		return fmt.Errorf("--nodes %d: a lab has 1 to %d nodes", p.Nodes, maxNodes)
 	case !slices.Contains(fleet.Topologies(), string(p.Topology)):
 		hint := ""
-		if near, ok := fleet.Nearest(string(p.Topology), fleet.Topologies()); ok {
+		if near, ok := text.Nearest(string(p.Topology), fleet.Topologies()); ok {
 			hint = fmt.Sprintf("; did you mean %q?", near)
 		}
 		return fmt.Errorf("unknown --topology %q; valid values are %s%s", p.Topology, strings.Join(fleet.Topologies(), ", "), hint)

@@ -10,8 +10,8 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/text"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -146,9 +146,9 @@ func (f unitFacts) reasons() (why []string) {
 	add(!packaged(f.unit.Fragment), "its unit %s does not belong to a package", f.unit.Fragment)
 	add(f.data != "", "%s", f.data)
 	add(f.askErr != nil, "it is running but cannot be checked for data (%v)", f.askErr)
-	add(f.use.keys > 0, "it holds %s", health.Count(int(f.use.keys), "key"))
-	add(f.use.clients > 0, "it has %s", health.Count(f.use.clients, "client"))
-	add(f.use.replicas > 0, "it has %s", health.Count(f.use.replicas, "replica"))
+	add(f.use.keys > 0, "it holds %s", text.Count(int(f.use.keys), "key"))
+	add(f.use.clients > 0, "it has %s", text.Count(f.use.clients, "client"))
+	add(f.use.replicas > 0, "it has %s", text.Count(f.use.replicas, "replica"))
 	add(f.use.replica, "it is a replica of another server")
 	return append(why, f.settings.watches...)
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 const (
@@ -114,7 +114,7 @@ func explainOverflow(limits string, perSync int64) string {
 	for i := 1; i < len(match); i++ {
 		if limit, _ := strconv.ParseInt(match[i], 10, 64); limit > 0 && perSync >= limit/4*3 {
 			return fmt.Sprintf("the writes during each sync overflow the master's output buffer for replicas: raise %s above %s",
-				bufferLimit, health.Bytes(limit))
+				bufferLimit, text.Bytes(limit))
 		}
 	}
 	return ""

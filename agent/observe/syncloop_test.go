@@ -50,7 +50,7 @@ func TestSyncWatch(t *testing.T) {
 
 func TestExplainOverflow(t *testing.T) {
 	const limits = "normal 0 0 0 slave 4194304 1048576 60 pubsub 1 1 60"
-	for perSync, want := range map[int64]string{1 << 10: "", 1 << 20: "1 MiB", 4 << 20: "4 MiB"} {
+	for perSync, want := range map[int64]string{1 << 10: "", 1 << 20: "1.0 MiB", 4 << 20: "4.0 MiB"} {
 		if _, got, _ := strings.Cut(explainOverflow(limits, perSync), "client-output-buffer-limit above "); got != want {
 			t.Errorf("%d bytes for each sync: got %q, want %q", perSync, got, want)
 		}

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/sys/osdep"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // diskFact describes a directory's file system.
@@ -134,7 +134,7 @@ func checkDisk(in *Input, facts []diskFact) Finding {
 			return fail("run as root, or check the directory's owner and mode", "%s is not writable: %v", f.at, f.denied)
 		case f.free < minFreeBytes:
 			return fail("free some space, or set another data_dir in agent.toml", "%s has %s free; the minimum is %s", f.dir,
-				health.Bytes(f.free), health.Bytes(minFreeBytes))
+				text.Bytes(f.free), text.Bytes(minFreeBytes))
 		case 0 <= f.files && f.files < minFreeInodes:
 			return fail("delete some files; df -i shows inode usage", "the file system of %s has only %d free inodes", f.dir, f.files)
 		case f.memory:
@@ -148,9 +148,9 @@ func checkDisk(in *Input, facts []diskFact) Finding {
 			strings.Join(data.split, ", "))
 	}
 	if need, asked := in.diskNeed(); need > data.free {
-		return warn("give data_dir more space, or lower maxmemory", "%s has %s free; %s", data.dir, health.Bytes(data.free), asked)
+		return warn("give data_dir more space, or lower maxmemory", "%s has %s free; %s", data.dir, text.Bytes(data.free), asked)
 	}
-	return ok("%s: %s free on %s, writable", data.dir, health.Bytes(data.free), data.at)
+	return ok("%s: %s free on %s, writable", data.dir, text.Bytes(data.free), data.at)
 }
 
 // diskNeed estimates peak disk usage: an old and a new snapshot per server, plus an old and a
@@ -167,7 +167,7 @@ func (in *Input) diskNeed() (need int64, asked string) {
 			times = 4
 		}
 		need += times * n
-		parts = append(parts, fmt.Sprintf("%s with maxmemory %s can use %s while saving", i.ID, health.Bytes(n), health.Bytes(times*n)))
+		parts = append(parts, fmt.Sprintf("%s with maxmemory %s can use %s while saving", i.ID, text.Bytes(n), text.Bytes(times*n)))
 	}
 	return need, strings.Join(parts, ", ")
 }

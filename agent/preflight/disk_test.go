@@ -23,15 +23,15 @@ func TestValidateDisk(t *testing.T) {
 		want  Status
 		seen  string
 	}{
-		"good":            {[]diskFact{good}, server("maxmemory 5gb"), OK, "10.0 GiB free"},
+		"good":            {[]diskFact{good}, server("maxmemory 5gb"), OK, "10 GiB free"},
 		"read-only":       {with(func(f *diskFact) { f.readOnly = true }), server(), Error, "read-only"},
 		"denied":          {with(func(f *diskFact) { f.denied = errors.New("permission denied") }), server(), Error, "permission denied"},
-		"full":            {with(func(f *diskFact) { f.free = 1 << 20 }), server(), Error, "1 MiB free; the minimum is 64 MiB"},
+		"full":            {with(func(f *diskFact) { f.free = 1 << 20 }), server(), Error, "1.0 MiB free; the minimum is 64 MiB"},
 		"no more files":   {with(func(f *diskFact) { f.files = 3 }), server(), Error, "3 free inodes"},
 		"in memory":       {with(func(f *diskFact) { f.memory = true }), server(), Warning, "tmpfs"},
 		"split":           {with(func(f *diskFact) { f.split = []string{"/d/redis-main-6379/appendonlydir"} }), server(), Error, "appendonlydir is a separate file system"},
-		"plus a snapshot": {[]diskFact{good}, server("maxmemory 6gb"), Warning, "can use 12.0 GiB"},
-		"and a rewrite":   {[]diskFact{good}, server("maxmemory 3gb", "appendonly yes"), Warning, "can use 12.0 GiB"},
+		"plus a snapshot": {[]diskFact{good}, server("maxmemory 6gb"), Warning, "can use 12 GiB"},
+		"and a rewrite":   {[]diskFact{good}, server("maxmemory 3gb", "appendonly yes"), Warning, "can use 12 GiB"},
 		"the state's own": {append([]diskFact{good}, diskFact{dir: "/state", readOnly: true}), server(), Error, "/state is"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // gatherMemory returns MemTotal from /proc/meminfo in bytes.
@@ -44,10 +44,10 @@ func checkMemory(in *Input, total int64) Finding {
 			continue
 		}
 		sum, chosen = sum+n, chosen+i.Config.ChosenMemory()
-		parts = append(parts, fmt.Sprintf("%s %s", i.ID, health.Bytes(n)))
+		parts = append(parts, fmt.Sprintf("%s %s", i.ID, text.Bytes(n)))
 	}
-	have := fmt.Sprintf("the node has %s", health.Bytes(total))
-	asked := fmt.Sprintf("maxmemory totals %s (%s)", health.Bytes(sum), strings.Join(parts, ", "))
+	have := fmt.Sprintf("the node has %s", text.Bytes(total))
+	asked := fmt.Sprintf("maxmemory totals %s (%s)", text.Bytes(sum), strings.Join(parts, ", "))
 	if sum == 0 {
 		asked = "maxmemory is chosen by redfleet"
 	}

@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Status is the outcome of a check.
@@ -113,7 +113,7 @@ func CheckNames(names []string) error {
 			continue
 		}
 		hint := ""
-		if near, ok := fleet.Nearest(name, Names()); ok {
+		if near, ok := text.Nearest(name, Names()); ok {
 			hint = fmt.Sprintf("; did you mean %q?", near)
 		}
 		return fmt.Errorf("unknown check %q%s; valid checks are %s", name, hint, strings.Join(Names(), ", "))

@@ -7,9 +7,9 @@ import (
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/osdep"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // repairInterval is the minimum time between two repairs of one process, each of which forks.
@@ -70,7 +70,7 @@ func (k *Checker) repairAOF(ctx context.Context, g fleet.InstanceGoal, s *observ
 	}
 	const blocked = "cannot rewrite the AOF after a disk error, so the server may fail to restart"
 	if free, err := osdep.FreeDisk(apply.Dir(k.DataDir, g.ID)); err == nil && free < rewriteSpace(s.Info) {
-		k.Warn(g, blocked, "the rewrite starts when the disk has "+health.Bytes(rewriteSpace(s.Info))+" of free space")
+		k.Warn(g, blocked, "the rewrite starts when the disk has "+text.Bytes(rewriteSpace(s.Info))+" of free space")
 		return
 	}
 	r.triedAt = k.Now()

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // hasSharedSentinels reports whether any of the group's sentinels monitors another master. If so, all stay
@@ -81,7 +81,7 @@ func Clients(state fleet.State, shared *fleet.Shared) (out []string) {
 	for _, m := range shared.Watching() {
 		for _, u := range state.Reports[m.Node].Report.Foreign {
 			if u.Addr == m.Addr && u.Sentinel != nil && len(u.Sentinel.Clients) > 0 && state.Reports[m.Node].Alive {
-				out = append(out, fmt.Sprintf("the shared sentinel at %s has clients from %s", m.Addr, health.List(u.Sentinel.Clients)))
+				out = append(out, fmt.Sprintf("the shared sentinel at %s has clients from %s", m.Addr, text.List(u.Sentinel.Clients)))
 			}
 		}
 	}

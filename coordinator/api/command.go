@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
-	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/textfile"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Command describes a CLI command exposed by the API.
@@ -213,7 +213,7 @@ func (v Command) unknown(name string) *Problem {
 		names = append(names, p.Name)
 	}
 	do := "valid parameters: " + strings.Join(names, ", ")
-	if near, ok := fleet.Nearest(name, names); ok {
+	if near, ok := text.Nearest(name, names); ok {
 		do = fmt.Sprintf("did you mean %q? %s", near, do)
 	}
 	return problemf(http.StatusBadRequest, do, "%s does not accept %q through the API", v.Name, name)

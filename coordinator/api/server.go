@@ -21,9 +21,9 @@ import (
 	"github.com/redfleet/redfleet/coordinator/snapshot"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
-	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/httpd"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Options configures a Server.
@@ -146,7 +146,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, routes map[string
 func notFound(path string, routes map[string]route) *Problem {
 	paths := slices.Collect(maps.Keys(routes))
 	do := "GET /v1/openapi.json lists the endpoints"
-	if near, ok := fleet.Nearest(path, paths); ok {
+	if near, ok := text.Nearest(path, paths); ok {
 		do = "did you mean " + near + "? " + do
 	}
 	return problemf(http.StatusNotFound, do, "unknown endpoint %s", path)

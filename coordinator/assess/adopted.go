@@ -7,7 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/adopt"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // adopted returns the adoption progress, or nil if the group was not adopted.
@@ -81,7 +81,7 @@ func (v *view) adopting(marks fleet.Adoption) (fleet.GroupState, string) {
 	f := adopt.Again(v.fleetState, v.g, marks)
 	if len(f.Refused) == 0 {
 		return fleet.GroupForming, fmt.Sprintf("adoption is blocked: found %s running, but %d were listed when it was requested; nothing was changed.",
-			health.Count(len(f.Instances), "instance"), len(marks.Instances)+len(marks.Shared.Watching()))
+			text.Count(len(f.Instances), "instance"), len(marks.Instances)+len(marks.Shared.Watching()))
 	}
 	return fleet.GroupForming, "adoption is blocked because the deployment has changed since it was requested: " + strings.Join(f.Refused, "; ") + "."
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // CheckCertificates passes when every instance of a TLS group presents a certificate that the group
@@ -44,7 +45,7 @@ func (v *view) withCertificates(checks []health.Check) []health.Check {
 func (v *view) checkCertificates(f *health.Finding) {
 	showing := v.certificateReporters()
 	f.Want = "every instance has a certificate that the group accepts"
-	f.Seen = "valid on " + health.Count(len(showing), "instance")
+	f.Seen = "valid on " + text.Count(len(showing), "instance")
 	for _, m := range showing {
 		switch c, of := m.inst.Certificate, fmt.Sprintf("the certificate of %s on %s ", m.id, m.node); {
 		case c.Refused != "":

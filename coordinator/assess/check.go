@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/topology"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Check names, in the order printed by `redfleet verify`.
@@ -211,7 +212,7 @@ func (f *finding) check(name, group string) fleet.Check {
 	case !c.OK:
 		c.Seen = strings.Join(f.bad, "; ")
 	case len(f.past) > 0:
-		c.Seen += " (" + health.List(f.past) + ")"
+		c.Seen += " (" + text.List(f.past) + ")"
 	}
 	return c
 }

@@ -6,14 +6,14 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // checkReports checks that every node is reporting, belongs to this fleet and is not ahead of
 // Consul's records.
 func (v *view) checkReports(f *finding) {
 	f.want = "a live report for this fleet from each of " + strings.Join(v.nodes(), ", ")
-	f.seen = health.Count(len(v.nodes()), "node") + " reporting"
+	f.seen = text.Count(len(v.nodes()), "node") + " reporting"
 	if v.rec != nil && v.fleetState.Control == nil {
 		f.fail("Consul has no control record for the fleet")
 	}
@@ -75,7 +75,7 @@ func (v *view) fleetProblem(r fleet.Report) string {
 func (v *view) checkInstances(f *finding) {
 	all := slices.Concat(v.servers, v.sentinels)
 	f.want = "every server and sentinel is running"
-	f.seen = fmt.Sprintf("%s running", health.Count(len(all), "instance"))
+	f.seen = fmt.Sprintf("%s running", text.Count(len(all), "instance"))
 	for _, m := range all {
 		f.relyOn(m)
 		switch {
@@ -141,7 +141,7 @@ var roleTags = [...]string{"master", "replica", "sentinel"}
 func (v *view) checkServices(f *finding) {
 	f.want = "every instance is registered once as " + v.g.Service + ", with its role as a tag and passing health checks"
 	all := slices.Concat(v.servers, v.sentinels)
-	f.seen = health.Count(len(all), "entry") + " correct"
+	f.seen = text.Count(len(all), "entry") + " correct"
 	f.relyOn(all...)
 	entries := slices.DeleteFunc(slices.Clone(v.fleetState.Services), func(e fleet.ServiceEntry) bool { return e.Service != v.g.Service })
 	for _, m := range all {

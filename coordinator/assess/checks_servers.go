@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // MaxLag is the replication lag, in bytes, above which the offsets check fails.
@@ -23,12 +24,12 @@ func (v *view) checkRoles(f *finding) {
 	case len(v.claims) == 0:
 		f.fail("no server is master")
 	case len(v.claims) > 1:
-		f.fail(cmp.Or(v.outdatedRole(), v.explainTwoMasters(), health.List(nodesOf(v.claims))+" each claim to be master"))
+		f.fail(cmp.Or(v.outdatedRole(), v.explainTwoMasters(), text.List(nodesOf(v.claims))+" each claim to be master"))
 	}
 	if v.master == nil {
 		return
 	}
-	f.seen = fmt.Sprintf("master %s, %s", v.master.node, health.Count(len(live(v.servers))-1, "replica"))
+	f.seen = fmt.Sprintf("master %s, %s", v.master.node, text.Count(len(live(v.servers))-1, "replica"))
 	for _, m := range live(v.servers) {
 		r := m.inst.Redis
 		if r.Role == fleet.RoleReplica && r.Master != v.master.addr {
@@ -47,7 +48,7 @@ func (v *view) liveReplicas() []*member {
 func (v *view) checkLinks(f *finding) {
 	replicas := v.liveReplicas()
 	f.want = "every replica's link is up, and the master lists the replica as online"
-	f.seen = health.Count(len(replicas), "link") + " up"
+	f.seen = text.Count(len(replicas), "link") + " up"
 	f.relyOn(live(v.servers)...)
 	for _, m := range replicas {
 		switch {
@@ -75,10 +76,10 @@ func (v *view) checkOffsets(f *finding) {
 		behind := v.lagBytes(m)
 		most = max(most, behind)
 		if behind > MaxLag {
-			f.fail(m.node, "is", health.Bytes(behind), "behind")
+			f.fail(m.node, "is", text.Bytes(behind), "behind")
 		}
 	}
-	f.seen = "at most " + health.Bytes(most) + " behind"
+	f.seen = "at most " + text.Bytes(most) + " behind"
 	if most == 0 {
 		f.seen = "less than 64 KiB behind"
 	}
@@ -130,7 +131,7 @@ func (v *view) checkLineage(f *finding) {
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(byID)) {
-		f.fail("replication ID", id, "is on", health.List(byID[id]))
+		f.fail("replication ID", id, "is on", text.List(byID[id]))
 	}
 }
 
@@ -138,7 +139,7 @@ func (v *view) checkLineage(f *finding) {
 // (hazard S15).
 func (v *view) checkConfigRewrite(f *finding) {
 	f.want = "CONFIG REWRITE succeeds on every server"
-	f.seen = "OK on " + health.Count(len(live(v.servers)), "server")
+	f.seen = "OK on " + text.Count(len(live(v.servers)), "server")
 	for _, m := range v.answering() {
 		f.relyOn(m)
 		if under := m.inst.Under; under != "" {
@@ -159,7 +160,7 @@ func (v *view) checkCredentials(f *finding) {
 		f.want += fmt.Sprintf(", version %d", version)
 	}
 	all := slices.Concat(live(v.servers), live(v.sentinels))
-	f.seen = fmt.Sprintf("version %d on %s", version, health.Count(len(all), "instance"))
+	f.seen = fmt.Sprintf("version %d on %s", version, text.Count(len(all), "instance"))
 	for _, m := range slices.Concat(v.servers, v.sentinels) {
 		if m.reply.code == "WRONGPASS" || m.reply.code == "NOAUTH" {
 			f.fail(string(m.id), "on", m.node, m.whyDown())
@@ -168,7 +169,7 @@ func (v *view) checkCredentials(f *finding) {
 	for _, m := range all {
 		f.relyOn(m)
 		if m.inst.SecretVersion < version && v.fleetState.Rotates(v.g.Name) { // m still shares a password with its peers, and the rotation waits for it
-			f.seen = fmt.Sprintf("rotating to version %d on %s", version, health.Count(len(all), "instance"))
+			f.seen = fmt.Sprintf("rotating to version %d on %s", version, text.Count(len(all), "instance"))
 			continue
 		}
 		advice := v.passwordAdvice()
@@ -222,13 +223,13 @@ func (v *view) checkPeerAuth(f *finding) {
 			}
 		}
 	}
-	f.seen = health.Count(pairs, "pair") + " authenticated"
+	f.seen = text.Count(pairs, "pair") + " authenticated"
 }
 
 func (v *view) checkReadOnly(f *finding) {
 	replicas := v.liveReplicas()
 	f.want = "replica-read-only is set on every replica"
-	f.seen = health.Count(len(replicas), "replica") + " read-only"
+	f.seen = text.Count(len(replicas), "replica") + " read-only"
 	for _, m := range replicas {
 		f.relyOn(m)
 		if !m.inst.Redis.ReadOnly {
@@ -258,7 +259,7 @@ func (v *view) checkWritePath(f *finding) {
 		f.fail("the write path was never verified")
 		return
 	}
-	f.seen = "the test write reached " + health.Count(len(live(v.servers)), "server")
+	f.seen = "the test write reached " + text.Count(len(live(v.servers)), "server")
 	for _, m := range live(v.servers) {
 		f.relyOn(m)
 		r := m.inst.Redis
@@ -286,7 +287,7 @@ func (v *view) checkDrift(f *finding) {
 	case 1:
 		f.fail(late[0].node, "has not", pending)
 	default:
-		f.fail(health.List(nodesOf(late)), "have not", pending)
+		f.fail(text.List(nodesOf(late)), "have not", pending)
 	}
 	for _, m := range live(v.servers) {
 		f.relyOn(m)
@@ -308,7 +309,7 @@ func (v *view) checkDrift(f *finding) {
 // intentional.
 func (v *view) sentinelDrift(f *finding) {
 	if late := v.lateSentinels(); len(late) > 0 {
-		f.fail("the latest settings have not reached the sentinel on", health.List(nodesOf(late)), "yet")
+		f.fail("the latest settings have not reached the sentinel on", text.List(nodesOf(late)), "yet")
 		return
 	}
 	drifts := map[string][]string{}
@@ -323,7 +324,7 @@ func (v *view) sentinelDrift(f *finding) {
 		case len(drifts) == 1:
 			f.seen += "; all sentinels differ from the spec, which sets " + drift
 		default:
-			f.fail("the sentinels' settings differ; to match the spec, run", "SENTINEL SET", v.g.Sentinel.MasterName, drift, "on", health.List(drifts[drift]))
+			f.fail("the sentinels' settings differ; to match the spec, run", "SENTINEL SET", v.g.Sentinel.MasterName, drift, "on", text.List(drifts[drift]))
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // checkWritable checks that the master accepts writes. They can be blocked by ACLs, maxmemory, disk
@@ -20,7 +20,7 @@ func (v *view) checkWritable(f *finding) {
 	f.relyOn(v.master)
 	f.seen = v.master.node + " accepts writes and requires no replica"
 	if r := v.master.inst.Redis; r.MinReplicas > 0 {
-		f.seen = fmt.Sprintf("%s has %s responding, %d needed", v.master.node, health.Count(r.GoodReplicas, "replica"), r.MinReplicas)
+		f.seen = fmt.Sprintf("%s has %s responding, %d needed", v.master.node, text.Count(r.GoodReplicas, "replica"), r.MinReplicas)
 	}
 	if v.rec != nil && v.rec.Cutover.Phase.Closes() && v.rec.Cutover.Phase != fleet.CutoverClosing {
 		f.want, f.seen = "the master accepts writes, unless the group was cut over", "it was cut over to "+v.rec.Cutover.To
@@ -83,20 +83,20 @@ func (v *view) writeRefusal() string {
 
 // explainOOM explains an OOM error and how to fix it.
 func explainOOM(m fleet.FullMemory) string {
-	text := "its memory is full (maxmemory " + health.Bytes(m.Limit) + ")"
+	message := "its memory is full (maxmemory " + text.Bytes(m.Limit) + ")"
 	switch {
 	case m.Policy == "noeviction":
-		text += " and maxmemory-policy is noeviction"
+		message += " and maxmemory-policy is noeviction"
 	case strings.HasPrefix(m.Policy, "volatile-"):
-		text += " and no keys with an expiry are left for " + m.Policy + " to evict"
+		message += " and no keys with an expiry are left for " + m.Policy + " to evict"
 	default:
-		text += " and no keys are left to evict"
+		message += " and no keys are left to evict"
 	}
 	if m.Backlog > m.Limit/2 {
 		return fmt.Sprintf("%s; the replication backlog uses %s: on each server, run CONFIG SET repl-backlog-size %d, then CONFIG REWRITE",
-			text, health.Bytes(m.Backlog), max(m.Limit/16, 1<<20))
+			message, text.Bytes(m.Backlog), max(m.Limit/16, 1<<20))
 	}
-	return text + "; raise maxmemory in the spec, or delete keys"
+	return message + "; raise maxmemory in the spec, or delete keys"
 }
 
 // explainNoReplicas explains a NOREPLICAS error.
@@ -106,12 +106,12 @@ func (v *view) explainNoReplicas() string {
 	if v.g.Durability != fleet.Fast {
 		why = fmt.Sprintf("durability = %q", v.g.Durability)
 	}
-	text := fmt.Sprintf("%s refuses writes (NOREPLICAS): %s responded in time, but %s requires %d", v.master.node,
-		health.Count(r.GoodReplicas, "replica"), why, r.MinReplicas)
+	message := fmt.Sprintf("%s refuses writes (NOREPLICAS): %s responded in time, but %s requires %d", v.master.node,
+		text.Count(r.GoodReplicas, "replica"), why, r.MinReplicas)
 	if missing := v.nodesNotReplicating(); len(missing) > 0 {
-		text += "; bring back " + health.List(missing)
+		message += "; bring back " + text.List(missing)
 	}
-	return text
+	return message
 }
 
 // nodesNotReplicating returns the nodes that should be replicating from the master but are not.
@@ -131,7 +131,7 @@ const (
 // and shutdown, and loses data if killed (hazard D2).
 func (v *view) checkPersistence(f *finding) {
 	f.want = "every server can write its data to disk"
-	f.seen = health.Count(len(live(v.servers)), "server") + " without errors"
+	f.seen = text.Count(len(live(v.servers)), "server") + " without errors"
 	for _, m := range v.answering() {
 		f.relyOn(m)
 		r := m.inst.Redis

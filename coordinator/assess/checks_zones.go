@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // checkSpread checks that the master and its promotable, in-sync replicas span several zones if the
@@ -25,13 +25,13 @@ func (v *view) checkSpread(f *finding) {
 	copies := filter(live(v.servers), v.canServeAsMaster)
 	f.relyOn(live(v.servers)...)
 	zones := v.zonesOf(copies)
-	f.seen = "in zones " + health.List(zones) + v.zoneRisk()
+	f.seen = "in zones " + text.List(zones) + v.zoneRisk()
 	if len(zones) > 1 || len(copies) == 0 {
 		return
 	}
 	elsewhere := filter(v.servers, func(m *member) bool { return !slices.Contains(zones, m.rec.Report.Zone) })
 	f.fail(fmt.Sprintf("all usable copies are in zone %s (%s) and would be lost with it; check %s",
-		health.List(zones), health.List(nodesOf(copies)), health.List(nodesOf(elsewhere))))
+		text.List(zones), text.List(nodesOf(copies)), text.List(nodesOf(elsewhere))))
 }
 
 // indispensableZones returns the zones of a Sentinel group that have so many of its nodes that the others could not
@@ -62,7 +62,7 @@ func (v *view) indispensableZones() (places []string) {
 // zoneRisk returns a clause that names the indispensable zones, or "".
 func (v *view) zoneRisk() string {
 	if places := v.indispensableZones(); len(places) > 0 {
-		return "; the group would not survive the loss of " + health.Either(places)
+		return "; the group would not survive the loss of " + text.Either(places)
 	}
 	return ""
 }

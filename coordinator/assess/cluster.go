@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // shard is a cluster shard viewed as a single-master group.
@@ -178,7 +179,7 @@ func (v *view) checkShards(c health.Check, f *finding) {
 		f.want = one.want
 		f.relyOn(live(s.servers)...)
 	}
-	f.seen = "passed in " + health.Count(len(v.shards), "shard")
+	f.seen = "passed in " + text.Count(len(v.shards), "shard")
 }
 
 // addShards replaces a's master and replicas with per-shard status.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // findMaster determines the master from the reported roles. If two servers claim the role, a newer
@@ -73,14 +73,14 @@ func (v *view) explainTwoMasters() string {
 	}
 	if v.g.Topology == fleet.Cluster && v.mastersSplitSlots() {
 		return fmt.Sprintf("%s are masters of different slots; the coordinator moves the slots to one of them. "+
-			"If it does not, run redfleet cluster repair %s", health.List(nodesOf(v.claims)), v.g.Name)
+			"If it does not, run redfleet cluster repair %s", text.List(nodesOf(v.claims)), v.g.Name)
 	}
 	if v.g.Topology == fleet.Cluster {
 		return fmt.Sprintf("%s each claim to be master; %s wins by its slots and config epoch. Writes to %s since the failover will be "+
-			"lost when it becomes a replica", health.List(nodesOf(v.claims)), v.master.node, health.List(at))
+			"lost when it becomes a replica", text.List(nodesOf(v.claims)), v.master.node, text.List(at))
 	}
 	return fmt.Sprintf("%s each claim to be master; %s wins because most sentinels name it. Writes to %s since the failover will be "+
-		"lost when the sentinels demote it", health.List(nodesOf(v.claims)), v.master.node, health.List(at))
+		"lost when the sentinels demote it", text.List(nodesOf(v.claims)), v.master.node, text.List(at))
 }
 
 // switchoverGrace is how long a running switchover can explain two masters in the reports.
@@ -99,7 +99,7 @@ func (v *view) outdatedRole() string {
 	}
 	for _, op := range v.fleetState.Operations {
 		if v.switchesOver(op) {
-			return health.List(nodesOf(v.claims)) + " are changing roles in a switchover, and the old master has not reported its new role yet"
+			return text.List(nodesOf(v.claims)) + " are changing roles in a switchover, and the old master has not reported its new role yet"
 		}
 	}
 	return ""
@@ -140,7 +140,7 @@ func (v *view) explainSplitBrain() string {
 	if v.votes || len(v.claims) < 2 {
 		return ""
 	}
-	who := health.List(nodesOf(v.claims))
+	who := text.List(nodesOf(v.claims))
 	if len(v.claims) == 2 {
 		return who + " both accept writes: use REPLICAOF to make one a replica of the other. Data that exists only on the demoted server will be lost."
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // orphans returns the sorted names of groups that appear in records or reports but not in spec.
@@ -106,7 +106,7 @@ func orphanReason(state fleet.State, name string, recorded bool, nodes []string)
 		if len(nodes) > 1 {
 			verb = "report"
 		}
-		found = fmt.Sprintf("%s %s it (%s)", health.Count(len(nodes), "agent"), verb, health.List(nodes))
+		found = fmt.Sprintf("%s %s it (%s)", text.Count(len(nodes), "agent"), verb, text.List(nodes))
 	}
 	if open := fleet.OpenOperations(state, name, fleet.OperationRemove, fleet.OperationRemake); len(open) > 0 {
 		return "the group is being removed, and its data is kept; " + cmp.Or(open[0].Waits, "the removal is in progress") + "."

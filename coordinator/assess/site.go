@@ -8,6 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // CheckSite passes when exactly one site is active, and the other site's servers are in sync with
@@ -75,7 +76,7 @@ func (v *view) worstShard(s *fleet.SiteStatus) *fleet.SiteStatus {
 func (v *view) checkSite(f *health.Finding) {
 	s := v.siteStatus()
 	f.Want = "one site is active, and the other site's servers are in sync with it"
-	f.Seen = fmt.Sprintf("%s at epoch %d; %d of the other site's %s responding", s.State, s.Epoch, s.Reached, health.Count(s.Servers, "server"))
+	f.Seen = fmt.Sprintf("%s at epoch %d; %d of the other site's %s responding", s.State, s.Epoch, s.Reached, text.Count(s.Servers, "server"))
 	f.RelyOn(health.Live(v.now.Servers)...)
 	if why := v.neitherSite(); why != "" {
 		f.Fail(why)
@@ -115,7 +116,7 @@ func (v *view) checkSiteServers(f *health.Finding) {
 			f.Fail(m.node, "has skipped a write that it could not run (see its log); give this site the engine and modules of "+
 				"the other and, if it has no AOF, move its snapshot out of its directory and send it SHUTDOWN NOSAVE")
 		case r.Behind > MaxLag:
-			f.Fail(m.node, "is", health.Bytes(r.Behind), "behind the other site")
+			f.Fail(m.node, "is", text.Bytes(r.Behind), "behind the other site")
 		}
 	}
 }
@@ -145,7 +146,7 @@ func (v *view) dormantState(checks []fleet.Check) (fleet.GroupState, string) {
 	}
 	lag := "less than 64 KiB"
 	if s := v.siteStatus(); s.LagBytes > 0 {
-		lag = health.Bytes(s.LagBytes)
+		lag = text.Bytes(s.LagBytes)
 	}
-	return fleet.GroupStandby, fmt.Sprintf("replicating from the other site on %s, %s behind; this site accepts no writes.", health.Count(len(v.servers), "server"), lag)
+	return fleet.GroupStandby, fmt.Sprintf("replicating from the other site on %s, %s behind; this site accepts no writes.", text.Count(len(v.servers), "server"), lag)
 }

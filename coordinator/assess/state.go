@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/topology"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // isAdvisory reports whether a check can fail without degrading the group. These checks do not affect
@@ -53,7 +54,7 @@ func (v *view) startingState(checks []fleet.Check) (fleet.GroupState, string) {
 		if same := " (" + v.rec.WhyWaiting + ")"; v.rec.WhyWaiting != "" && !slices.ContainsFunc(waiting, func(one string) bool { return !strings.HasSuffix(one, same) }) {
 			return fleet.GroupStarting, "no instance can start yet: " + v.rec.WhyWaiting + "."
 		}
-		return fleet.GroupStarting, "waiting for " + health.List(waiting) + "."
+		return fleet.GroupStarting, "waiting for " + text.List(waiting) + "."
 	}
 	missing := failing(checks, func(name string) bool { return name == CheckServices })
 	if len(missing) == 0 {
@@ -85,7 +86,7 @@ func (v *view) describeDown() []string {
 	}
 	out := make([]string, len(order))
 	for i, s := range order {
-		out[i] = string(s.id) + " on " + health.List(on[s]) + reasonSuffix(s.reason)
+		out[i] = string(s.id) + " on " + text.List(on[s]) + reasonSuffix(s.reason)
 	}
 	return out
 }
@@ -153,7 +154,7 @@ func (v *view) formedState(checks []fleet.Check) (fleet.GroupState, string) {
 		return v.dormantState(checks)
 	}
 	if nodes := v.nodesWithoutNewGoal(); len(nodes) > 0 {
-		return fleet.GroupForming, "adoption is in progress; waiting for " + health.List(nodes) + " to start managing the running instances."
+		return fleet.GroupForming, "adoption is in progress; waiting for " + text.List(nodes) + " to start managing the running instances."
 	}
 	if v.joining() {
 		return fleet.GroupForming, "adoption is in progress: the group's own sentinels are joining the shared ones; see redfleet operations."
@@ -202,9 +203,9 @@ func (v *view) stateWithMaster(checks []fleet.Check) (fleet.GroupState, string) 
 	if len(missing) > 0 {
 		return fleet.GroupDegraded, health.Contrast(v.master.node+" is master", health.Summary(v.instancesCheckFirst(missing)))
 	}
-	reason := fmt.Sprintf("%s is master with %s", v.master.node, health.Count(len(v.servers)-1, "replica"))
+	reason := fmt.Sprintf("%s is master with %s", v.master.node, text.Count(len(v.servers)-1, "replica"))
 	if v.votes {
-		reason += fmt.Sprintf(" and %d of %s", v.quorum().Reachable, health.Count(len(v.sentinels), "sentinel"))
+		reason += fmt.Sprintf(" and %d of %s", v.quorum().Reachable, text.Count(len(v.sentinels), "sentinel"))
 	} else {
 		reason += "; this topology has no automatic failover"
 	}
@@ -231,7 +232,7 @@ func (v *view) whyNoMaster() string {
 	}
 	if len(v.claims) > 1 {
 		return fmt.Sprintf("%s each claim to be master, and none has a majority of the sentinels: stop the wrong one, or writes to it will be lost.",
-			health.List(nodesOf(v.claims)))
+			text.List(nodesOf(v.claims)))
 	}
 	if !slices.ContainsFunc(v.nodes(), func(node string) bool { return v.fleetState.Reports[node].Alive }) {
 		return "no agent of the group is reporting, so the state of its servers is unknown: check the agents and their connection to Consul."
@@ -275,7 +276,7 @@ func (v *view) emptyReplicaWarning() string {
 	if len(empty) == 0 {
 		return ""
 	}
-	return "; continuing from " + health.Either(nodesOf(empty)) + " loses every key, because that copy is empty"
+	return "; continuing from " + text.Either(nodesOf(empty)) + " loses every key, because that copy is empty"
 }
 
 func (v *view) recoveryAdvice() string {
@@ -287,7 +288,7 @@ func (v *view) recoveryAdvice() string {
 	}
 	if loading := filter(v.servers, starts); len(loading) > 0 && v.noPromotableReplica() {
 		if v.votes && v.quorum().OK || !v.votes && len(live(v.servers)) == 0 {
-			return "waiting for " + health.List(nodesOf(loading)) + " to finish loading"
+			return "waiting for " + text.List(nodesOf(loading)) + " to finish loading"
 		}
 	}
 	if !v.votes && len(live(v.servers)) == 0 {

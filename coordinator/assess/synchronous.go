@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // CheckInSync passes when the in-sync set has every server, no writes are waiting for it, and every Sentinel leaves
@@ -57,7 +58,7 @@ func (v *view) withInSync(checks []health.Check) []health.Check {
 
 func (v *view) checkInSync(g health.Group, f *health.Finding) {
 	f.Want = "every server is in the in-sync set, no writes are waiting, and the sentinels leave failovers to the agents"
-	f.Seen = health.List(v.inSync.Members) + " have every confirmed write"
+	f.Seen = text.List(v.inSync.Members) + " have every confirmed write"
 	f.RelyOn(health.Live(g.Servers)...)
 	switch outside := v.outsideSet(); {
 	case v.whyWritesWait() != "":
@@ -65,9 +66,9 @@ func (v *view) checkInSync(g health.Group, f *health.Finding) {
 	case v.inSync.Term == 0:
 		f.Fail("the agents have not reported an in-sync set yet")
 	case len(v.inSync.Slow) > 0:
-		f.Fail("the in-sync set leaves out", health.List(v.inSync.Slow), "for being slower than the other replicas; check disk, CPU and network there")
+		f.Fail("the in-sync set leaves out", text.List(v.inSync.Slow), "for being slower than the other replicas; check disk, CPU and network there")
 	case len(outside) > 0:
-		f.Fail("the in-sync set lacks", health.List(outside))
+		f.Fail("the in-sync set lacks", text.List(outside))
 	}
 	if why := v.explainIgnoredHello(); why != "" {
 		f.Fail(why)
@@ -93,7 +94,7 @@ func (v *view) explainIgnoredHello() string {
 	}
 	return fmt.Sprintf("Sentinel on %s has not accepted the hello that announces %s as master, so clients may "+
 		"not find it; if this lasts, Sentinel ignores the hello or the agent on %[2]s cannot reach it",
-		health.List(nodesOf(behind)), v.master.node)
+		text.List(nodesOf(behind)), v.master.node)
 }
 
 // outsideSet returns the nodes whose servers are not in the in-sync set.
@@ -111,7 +112,7 @@ func (v *view) whyWritesWait() string {
 
 // explainReplacedMaster describes several masters in a synchronous group.
 func (v *view) explainReplacedMaster() string {
-	return health.List(nodesOf(v.claims)) + " each claim to be master; only the master of the in-sync set can confirm writes, " +
+	return text.List(nodesOf(v.claims)) + " each claim to be master; only the master of the in-sync set can confirm writes, " +
 		"and the agents demote any other. Only writes that bypass the proxy can be lost"
 }
 
@@ -134,7 +135,7 @@ func TooFewInSync(a fleet.Assessment, servers int, stays func(node string) bool)
 		}
 	}
 	if need := fleet.Majority(servers); left < need {
-		return fmt.Sprintf("the in-sync set would be left with %s, and writes need %d", health.Count(left, "server"), need)
+		return fmt.Sprintf("the in-sync set would be left with %s, and writes need %d", text.Count(left, "server"), need)
 	}
 	return ""
 }

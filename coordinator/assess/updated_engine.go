@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // updatedEngineWarnings names the instances that still run an engine binary from before an update. That fails no check,
@@ -21,7 +21,7 @@ func (v *view) updatedEngineWarnings() (warnings []string) {
 	warn := func(members []*member, kind, advice string) {
 		if len(members) > 0 {
 			warnings = append(warnings, fmt.Sprintf("the engine was updated on %s, but the old binary is still in use by %s; %s",
-				health.List(slices.Compact(nodesOf(members))), health.Count(len(members), kind), advice))
+				text.List(slices.Compact(nodesOf(members))), text.Count(len(members), kind), advice))
 		}
 	}
 	warn(servers, "server", "run: redfleet restart "+v.g.Name)

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // usersDrift checks that each instance has the spec's users, unmodified. checkCredentials covers
@@ -19,13 +19,13 @@ func (v *view) usersDrift(f *finding) {
 		f.fail("the latest user changes have not reached every instance yet")
 		return
 	case v.rec.Phase == fleet.PhaseServing && len(has.Users) > 0 && len(v.g.Users) == 0:
-		f.fail("the group has the users " + health.List(fleet.UserNames(has.Users)) + ", but the stored spec has none" + droppedByOlderApply +
+		f.fail("the group has the users " + text.List(fleet.UserNames(has.Users)) + ", but the stored spec has none" + droppedByOlderApply +
 			"; to keep them, apply a spec that lists them; a spec without them deletes them")
 	case v.rec.Phase == fleet.PhaseServing && (!fleet.SameUsers(has.Users, v.g.Users) || !slices.Equal(has.Default, v.g.DefaultRules()) ||
 		(has.Open != "") != v.g.OpensDefault()):
 		f.fail("the group's users differ from the spec; see redfleet operations --all for the cause, and run redfleet apply to retry")
 	case has.Any():
-		f.seen += "; users match on " + health.Count(len(live(v.servers))+len(live(v.sentinels)), "instance")
+		f.seen += "; users match on " + text.Count(len(live(v.servers))+len(live(v.sentinels)), "instance")
 	}
 	var found []string
 	for _, m := range slices.Concat(live(v.servers), live(v.sentinels)) {

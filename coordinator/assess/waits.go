@@ -8,7 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // explainWaits describes the copies of a group, or of each shard, that waits for a node with newer data, and how to continue
@@ -125,10 +125,10 @@ func (v *view) describeMissingData(subject, object string) string {
 	}
 	advice := "mount the data volumes"
 	if absent := nodesOf(filter(v.servers, func(m *member) bool { return !m.reportsCurrently() })); len(absent) > 0 {
-		advice += " or bring back " + health.List(absent)
+		advice += " or bring back " + text.List(absent)
 	}
 	return fmt.Sprintf(" %s is waiting because its data is missing on %s: %s. To start %s, run this on %s: redfleet fence %s --force %s",
-		subject, health.List(nodesOf(filter(v.servers, (*member).reportsCurrently))), advice, object, m.node, m.id, fence.RuleNoData)
+		subject, text.List(nodesOf(filter(v.servers, (*member).reportsCurrently))), advice, object, m.node, m.id, fence.RuleNoData)
 }
 
 func describeCopy(c fleet.CopyPosition, now time.Time) string {

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // ZoneWarnings returns those of a group's warnings that concern the loss of a zone.
@@ -40,5 +40,5 @@ func (v *view) zoneWarnings() []string {
 			v.g.Name, shard, to)
 	}
 	return []string{fmt.Sprintf("%s would not survive the loss of %s now, although its layout can survive "+
-		"the loss of any zone. %s", v.g.Name, health.Either(places), remedy)}
+		"the loss of any zone. %s", v.g.Name, text.Either(places), remedy)}
 }

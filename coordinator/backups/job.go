@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/data/restore"
 	"github.com/redfleet/redfleet/internal/data/storage"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // predecessorRetention is how long a new schedule keeps backups of an earlier group with the same name.
@@ -109,7 +109,7 @@ func (j job) backup(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("backup %s completed (%s)", m.ID, health.Count(int(m.Keys()), "key")),
+	return fmt.Sprintf("backup %s completed (%s)", m.ID, text.Count(int(m.Keys()), "key")),
 		j.checkListed(ctx, m.ID, func(e backup.Entry) bool { return e.Manifest != nil || e.Unreadable })
 }
 
@@ -124,7 +124,7 @@ func (j job) verify(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	message := fmt.Sprintf("backup %s verified (%s)", id, health.Count(int(proof.Keys), "key"))
+	message := fmt.Sprintf("backup %s verified (%s)", id, text.Count(int(proof.Keys), "key"))
 	if !proof.OK {
 		message = fmt.Sprintf("backup %s failed verification: %s", id, proof.Problem)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/slotmove"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // HasModules returns the value of Options.HasModules for a group.
@@ -71,5 +71,5 @@ func (m *migration) foreignKeys(ctx context.Context, id string, moving fleet.Slo
 	}
 	return fmt.Sprintf("%s has %s in slots that it does not own. If a module stored them, as for a search index, moving slots "+
 		"would break that data: create it again with one hash tag in all its names, such as {idx} and {idx}doc1. "+
-		"To move other or leftover keys to their owners, use redfleet cluster repair", m.name(id), health.Count(int(keys), "key")), nil
+		"To move other or leftover keys to their owners, use redfleet cluster repair", m.name(id), text.Count(int(keys), "key")), nil
 }

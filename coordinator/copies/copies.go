@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 const (
@@ -167,8 +167,8 @@ func Decide(r Request, find func(Request) *Result, at time.Time, override string
 		commands, bugs = append(commands, b.Commands), append(bugs, b.String())
 		workarounds = append(workarounds, b.Workaround)
 	}
-	keys := health.List(r.Types()) + " keys"
-	comparing := "comparing the " + keys + " of the replicas with their master, because clients have run " + health.List(commands)
+	keys := text.List(r.Types()) + " keys"
+	comparing := "comparing the " + keys + " of the replicas with their master, because clients have run " + text.List(commands)
 	last := find(r)
 	var found string
 	switch {
@@ -200,7 +200,7 @@ func Decide(r Request, find func(Request) *Result, at time.Time, override string
 	why = fmt.Sprintf("the replica on %s %s; %s; to promote it anyway, which can lose writes, run %s",
 		last.Replica, found, strings.Join(bugs, "; "), override)
 	if last.Differing > 0 {
-		why += "; to keep the writes, have clients " + health.List(workarounds) + ", then run redfleet compare " + r.Group + " --repair"
+		why += "; to keep the writes, have clients " + text.List(workarounds) + ", then run redfleet compare " + r.Group + " --repair"
 	}
 	return Closed, why
 }

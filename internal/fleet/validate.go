@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Validate checks the spec with its defaults and returns all problems, each with its path. errs
@@ -80,7 +82,7 @@ func (v *validator) oneOf(path, what, word string, known []string) {
 		return
 	}
 	hint := ""
-	if near, ok := Nearest(word, known); ok {
+	if near, ok := text.Nearest(word, known); ok {
 		hint = fmt.Sprintf("; did you mean %q?", near)
 	}
 	v.errorf(path, "unknown %s %q: expected %s%s", what, word, quotedList(known, "or"), hint)
@@ -137,7 +139,7 @@ func (v *validator) prefer(path string, g GroupSpec) {
 		return
 	}
 	hint := ""
-	if near, ok := Nearest(g.Prefer, g.Nodes); ok {
+	if near, ok := text.Nearest(g.Prefer, g.Nodes); ok {
 		hint = fmt.Sprintf("; did you mean %q?", near)
 	}
 	v.errorf(path, "node %q is not in the group, so it cannot be its first master; the nodes are %s%s",

@@ -3,6 +3,8 @@ package fleet
 import (
 	"fmt"
 	"strings"
+
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // cluster validates the cluster keys and rejects them in other topologies.
@@ -29,7 +31,7 @@ func (v *validator) cluster(path string, g GroupSpec) {
 		v.warnf(path+".replicas", "failover is impossible without replicas: losing any node stops the cluster until it is back")
 	}
 	if idle := len(g.Nodes) - g.Shards*g.Copies(); idle > 0 {
-		v.warnf(path+".nodes", "%s with %s each leave %s without an instance", count(g.Shards, "shard"), count(g.Copies()-1, "replica"), count(idle, "node"))
+		v.warnf(path+".nodes", "%s with %s each leave %s without an instance", text.Count(g.Shards, "shard"), text.Count(g.Copies()-1, "replica"), text.Count(idle, "node"))
 	}
 }
 
@@ -46,21 +48,21 @@ func (g GroupSpec) Unplaceable() (key, why string) {
 	case g.Instances < 0 || g.Instances > MaxInstancesPerNode:
 		return "instances", fmt.Sprintf("%d is out of range: a node runs 1 to %d instances of a cluster", g.Instances, MaxInstancesPerNode)
 	case g.Shards > MaxClusterInstances || g.Copies() > MaxClusterInstances || g.Shards*g.Copies() > MaxClusterInstances:
-		return "shards", fmt.Sprintf("%s with %s each exceed the limit of %d instances per cluster; use fewer, or two clusters", count(g.Shards, "shard"), count(g.Copies()-1, "replica"), MaxClusterInstances)
+		return "shards", fmt.Sprintf("%s with %s each exceed the limit of %d instances per cluster; use fewer, or two clusters", text.Count(g.Shards, "shard"), text.Count(g.Copies()-1, "replica"), MaxClusterInstances)
 	case nodes == 0: // already reported for the group
 		return "", ""
 	case nodes < MinShards:
-		return "nodes", fmt.Sprintf("with %s, one node has at least half of the masters, and losing it would prevent failover; use %d nodes or more", count(nodes, "node"), MinShards)
+		return "nodes", fmt.Sprintf("with %s, one node has at least half of the masters, and losing it would prevent failover; use %d nodes or more", text.Count(nodes, "node"), MinShards)
 	case g.Copies() > nodes:
 		return "replicas", fmt.Sprintf("a master and %s need %d separate nodes, but the group has %d; add nodes, or use replicas = %d",
-			count(g.Copies()-1, "replica"), g.Copies(), nodes, nodes-1)
+			text.Count(g.Copies()-1, "replica"), g.Copies(), nodes, nodes-1)
 	case 2*((g.Shards+nodes-1)/nodes) >= g.Shards:
 		return "shards", fmt.Sprintf("with %d masters on %d nodes, one node has half of them, and losing it would prevent failover; use "+
 			"%d shards, or add a node", g.Shards, nodes, g.Shards+1)
 	case g.PerNode() > MaxInstancesPerNode:
-		return "nodes", fmt.Sprintf("%d instances do not fit on %s: a node runs at most %d per cluster; add nodes", g.Shards*g.Copies(), count(nodes, "node"), MaxInstancesPerNode)
+		return "nodes", fmt.Sprintf("%d instances do not fit on %s: a node runs at most %d per cluster; add nodes", g.Shards*g.Copies(), text.Count(nodes, "node"), MaxInstancesPerNode)
 	case g.Instances > 0 && g.PerNode() > g.Instances:
-		return "instances", fmt.Sprintf("%d instances do not fit on %s with %d each; add nodes, or use instances = %d", g.Shards*g.Copies(), count(nodes, "node"), g.Instances, g.PerNode())
+		return "instances", fmt.Sprintf("%d instances do not fit on %s with %d each; add nodes, or use instances = %d", g.Shards*g.Copies(), text.Count(nodes, "node"), g.Instances, g.PerNode())
 	}
 	return "", ""
 }
@@ -109,7 +111,7 @@ func (v *validator) clusterConfig(path string, config Directives) {
 // DescribeCopies formats Copies for a message.
 func (g GroupSpec) DescribeCopies() string {
 	if g.Topology == Cluster {
-		return "shards of " + count(g.Copies(), "server")
+		return "shards of " + text.Count(g.Copies(), "server")
 	}
-	return count(len(g.Nodes), "node")
+	return text.Count(len(g.Nodes), "node")
 }

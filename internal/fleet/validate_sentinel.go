@@ -1,10 +1,11 @@
 package fleet
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Limits for the times in [group.sentinel]. A sentinel checks its masters every 50 to 100 ms
@@ -89,13 +90,13 @@ func (v *validator) sentinelNodes(path string, g GroupSpec) {
 		v.errorf(path, "the list is empty and topology %q needs sentinels; remove this line to use the group's nodes, or set topology = %q", Sentinel, Replication)
 	case n < 3:
 		v.warnf(path, "with %s, losing one leaves no majority and prevents failover; use 3, 5 or 7",
-			count(n, "sentinel"))
+			text.Count(n, "sentinel"))
 	case n%2 == 0:
 		v.warnf(path, "%s tolerate no more failures than %d, because their majority is %d; use 3, 5 or 7",
-			count(n, "sentinel"), n-1, Majority(n))
+			text.Count(n, "sentinel"), n-1, Majority(n))
 	case n > 7:
 		v.warnf(path, "%s are more than a failover needs, and each must connect to all the others; use 3, 5 or 7",
-			count(n, "sentinel"))
+			text.Count(n, "sentinel"))
 	}
 }
 
@@ -107,12 +108,12 @@ func (v *validator) quorum(path string, quorum, sentinels int) {
 		v.errorf(path, "%d is too few: at least one sentinel must detect that the master is down; omit quorum to use the majority (%d)",
 			quorum, majority)
 	case quorum > sentinels:
-		v.errorf(path, "%d is more than the group's %s, so the master could never be marked down; omit quorum to use the majority (%d)", quorum, count(sentinels, "sentinel"), majority)
+		v.errorf(path, "%d is more than the group's %s, so the master could never be marked down; omit quorum to use the majority (%d)", quorum, text.Count(sentinels, "sentinel"), majority)
 	case quorum < majority:
-		v.warnf(path, "%d is below the majority of %s (%d): a minority can start a failover for a fault that only it sees (%d must still authorize it)", quorum, count(sentinels, "sentinel"), majority, majority)
+		v.warnf(path, "%d is below the majority of %s (%d): a minority can start a failover for a fault that only it sees (%d must still authorize it)", quorum, text.Count(sentinels, "sentinel"), majority, majority)
 	case quorum > majority:
 		v.warnf(path, "%d is above the majority of %s (%d): losing %d of them prevents failover",
-			quorum, count(sentinels, "sentinel"), majority, sentinels-quorum+1)
+			quorum, text.Count(sentinels, "sentinel"), majority, sentinels-quorum+1)
 	}
 }
 
@@ -148,12 +149,4 @@ func fractional(d Duration) bool { return d%Duration(time.Millisecond) != 0 }
 func (s SentinelSpec) isZero() bool {
 	return len(s.Nodes) == 0 && s.Port == 0 && s.MasterName == "" && s.Quorum == 0 && s.DownAfter == 0 &&
 		s.FailoverTimeout == 0 && s.ParallelSyncs == 0 && s.Announce == "" && !s.Open && s.LostAfter == 0
-}
-
-// count writes "1 sentinel", "2 sentinels".
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }

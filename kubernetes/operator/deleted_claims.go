@@ -10,7 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Kubernetes keeps a deleted claim until its pod stops, so a group can run for months on volumes that it is about to lose.
@@ -102,5 +102,5 @@ func (p *pass) describeDeletedClaims(members []string) string {
 			}
 		}
 	}
-	return fmt.Sprintf("a deleted claim is lost as soon as its pod stops: %s. %s", health.List(claims), advice)
+	return fmt.Sprintf("a deleted claim is lost as soon as its pod stops: %s. %s", text.List(claims), advice)
 }

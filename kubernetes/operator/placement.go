@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 	"github.com/redfleet/redfleet/kubernetes/api/v1alpha1"
 )
 
@@ -90,7 +90,7 @@ func (p *pass) checkSpread(ctx context.Context, a fleet.Assessment) metav1.Condi
 	for _, node := range slices.Sorted(maps.Keys(on)) {
 		if len(pods) > 0 && len(on[node]) > 1 && (len(on) == 1 || slices.Contains(a.Indispensable, "zone "+node)) {
 			return metav1.Condition{Type: v1alpha1.Spread, Status: metav1.ConditionFalse, Reason: reasonSharedNode,
-				Message: fmt.Sprintf("%s run on node %s, and the group would not survive its loss; %s", health.List(on[node]),
+				Message: fmt.Sprintf("%s run on node %s, and the group would not survive its loss; %s", text.List(on[node]),
 					node, p.g.spreadAdvice(a, on, node, p.nodes.usableBy(&pods[0].Spec), p.nodes.forbidden.Load()))}
 		}
 	}

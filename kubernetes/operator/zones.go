@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 	"github.com/redfleet/redfleet/kubernetes/api/v1alpha1"
 )
 
@@ -81,7 +81,7 @@ func (p *pass) zoneWarnings(ctx context.Context) (warnings []string) {
 	}
 	if slices.Sort(unlabelled); len(unlabelled) > 0 && p.g.usesZones() {
 		warnings = append(warnings, fmt.Sprintf("the label %s is missing on %s, so the pods there are in no zone; add it",
-			corev1.LabelTopologyZone, health.List(slices.Compact(unlabelled))))
+			corev1.LabelTopologyZone, text.List(slices.Compact(unlabelled))))
 	}
 	return append(warnings, p.g.olderMemberWarnings(p.state)...)
 }
@@ -97,7 +97,7 @@ func (g group) olderMemberWarnings(state fleet.State) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("kubectl redfleet does not work in %s, whose redfleet is too old to read this spec; "+
-		"to upgrade the members, set the annotation %s", health.List(older), v1alpha1.RestartAnnotation)}
+		"to upgrade the members, set the annotation %s", text.List(older), v1alpha1.RestartAnnotation)}
 }
 
 func (g group) usesZones() bool {
@@ -117,7 +117,7 @@ func (g group) validatePreferredMembers() error {
 	for _, name := range g.preferredMaster().Nodes {
 		if !slices.Contains(members, name) {
 			return invalid(fmt.Sprintf("spec.preferredMaster.members: %q is not a member; the members are %s",
-				name, health.List(members)))
+				name, text.List(members)))
 		}
 	}
 	return nil

@@ -27,7 +27,7 @@ import (
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/spec"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/escape/terminal"
-	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Run executes args and returns the exit code. Data goes to stdout, everything else to stderr. Control characters
@@ -170,7 +170,7 @@ func flagError(cmd *cobra.Command, err error) error {
 	var known []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { known = append(known, f.Name) })
 	hint := ""
-	if near, ok := fleet.Nearest(unknown.GetSpecifiedName(), known); ok {
+	if near, ok := text.Nearest(unknown.GetSpecifiedName(), known); ok {
 		hint = fmt.Sprintf("; did you mean --%s?", near)
 	}
 	return admin.Usagef("unknown flag --%s%s; see: %s --help", unknown.GetSpecifiedName(), hint, cmd.CommandPath())

@@ -7,7 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/nodesconf"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // contested finds slots that two masters claim. The master with the lower epoch will delete its
@@ -115,7 +115,7 @@ func (f finder) assign(out Finding, slots fleet.Slots) Finding {
 			out.Acts = append(out.Acts, Act{Deed: Assign, Slots: gets[m.ID], To: m.ID})
 		}
 	}
-	out.Repair = "assigned the slots to " + health.List(names)
+	out.Repair = "assigned the slots to " + text.List(names)
 	return out
 }
 
@@ -130,7 +130,7 @@ func (f finder) disagreed() (found []Finding) {
 			}
 		}
 		if slices.Sort(names); len(names) > 0 {
-			found = append(found, Finding{What: fmt.Sprintf("%s owns slots %s, but the slot map differs on %s", f.name(m.ID), slots.Brief(), health.List(names)),
+			found = append(found, Finding{What: fmt.Sprintf("%s owns slots %s, but the slot map differs on %s", f.name(m.ID), slots.Brief(), text.List(names)),
 				Repair: "updated the slot maps", Acts: []Act{{Deed: Assign, Slots: slots, To: m.ID}}})
 		}
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/topology"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Plan describes the effects of removing or replacing a node.
@@ -324,7 +325,7 @@ func (p *Plan) checkNodes(state fleet.State) {
 		p.Refused = append(p.Refused, fmt.Sprintf("no sentinel lists an old address of %s: there is nothing to do", p.Node))
 	case len(p.Groups) == 0:
 		meant := ""
-		if near, ok := fleet.Nearest(p.Node, slices.Sorted(maps.Keys(state.Reports))); ok && near != p.Node {
+		if near, ok := text.Nearest(p.Node, slices.Sorted(maps.Keys(state.Reports))); ok && near != p.Node {
 			meant = "; did you mean " + near + "?"
 		}
 		p.Refused = append(p.Refused, fmt.Sprintf("%s is not in any group, and no sentinel lists it%s", p.Node, meant))

@@ -8,7 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 const (
@@ -57,10 +57,10 @@ func forkMemory(used, size int64) int64 {
 func resourceFaults(m fleet.Measurements, nodeMemory int64) faults {
 	f := saveFaults(m)
 	if m.FreeDisk < m.Used {
-		f[fleet.GateDisk] = fmt.Sprintf("has %s of free disk space, but needs %s for a copy of its data", health.Bytes(m.FreeDisk), health.Bytes(m.Used))
+		f[fleet.GateDisk] = fmt.Sprintf("has %s of free disk space, but needs %s for a copy of its data", text.Bytes(m.FreeDisk), text.Bytes(m.Used))
 	}
 	if fork := forkMemory(m.Used, nodeMemory); m.FreeMemory < fork {
-		f[fleet.GateMemory] = fmt.Sprintf("has %s of free memory, but needs %s for a fork", health.Bytes(m.FreeMemory), health.Bytes(fork))
+		f[fleet.GateMemory] = fmt.Sprintf("has %s of free memory, but needs %s for a fork", text.Bytes(m.FreeMemory), text.Bytes(fork))
 	}
 	if m.Fsync.Std() > slowFsync {
 		f[fleet.GateFsync] = fmt.Sprintf("has an fsync latency of up to %s; the limit is %s", m.Fsync, slowFsync)

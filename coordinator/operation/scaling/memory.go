@@ -7,6 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 const (
@@ -80,12 +81,12 @@ func whyNoMemory(state fleet.State, node string, added []serverSize) string {
 		return "has not measured its free memory yet"
 	case freeMemory < data+forks:
 		return fmt.Sprintf("has %s of free memory, but needs %s for the data and %s for forks",
-			health.Bytes(freeMemory), health.Bytes(data), health.Bytes(forks))
+			text.Bytes(freeMemory), text.Bytes(data), text.Bytes(forks))
 	case r.Memory < grown:
 		return fmt.Sprintf("has %s of memory, but needs %s for the maxmemory of its servers and a fork",
-			health.Bytes(r.Memory), health.Bytes(grown))
+			text.Bytes(r.Memory), text.Bytes(grown))
 	case freeDisk < data:
-		return fmt.Sprintf("has %s of free disk space, but needs %s", health.Bytes(freeDisk), health.Bytes(data))
+		return fmt.Sprintf("has %s of free disk space, but needs %s", text.Bytes(freeDisk), text.Bytes(data))
 	}
 	return ""
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Plan describes what a cluster operation would do. Its lists are never null.
@@ -136,7 +137,7 @@ func (v view) stillOwn(leave []int) string {
 		case len(own) > 0:
 			return fmt.Sprintf("shard %d still owns %s; move them first (redfleet cluster move %s --slots %s --to SHARD), or empty and "+
 				"remove the last shard: redfleet cluster scale %[3]s --shards N",
-				number, health.Count(own.Count(), "slot"), v.rec.Name, own)
+				number, text.Count(own.Count(), "slot"), v.rec.Name, own)
 		}
 	}
 	return ""
@@ -147,7 +148,7 @@ func (v view) noShard(number int) string {
 	for _, s := range v.now.Shards {
 		have = append(have, strconv.Itoa(s.Number))
 	}
-	return fmt.Sprintf("cluster %s has no shard %d; its shards are %s", v.rec.Name, number, health.List(have))
+	return fmt.Sprintf("cluster %s has no shard %d; its shards are %s", v.rec.Name, number, text.List(have))
 }
 
 // stopsWrites returns a refusal if min-replicas-to-write exceeds the replica count, which blocks
@@ -155,7 +156,7 @@ func (v view) noShard(number int) string {
 func (v view) stopsWrites(want fleet.GroupSpec) string {
 	n, _ := strconv.Atoi(want.WithDurability().Value("min-replicas-to-write", "min-slaves-to-write")) // 0 if unset
 	if have := min(want.Copies()-1, v.rec.Cluster.Replicas); n > have {
-		return fmt.Sprintf("min-replicas-to-write is %d, so a master with %s would refuse writes; change it or the durability in a separate apply", n, health.Count(have, "replica"))
+		return fmt.Sprintf("min-replicas-to-write is %d, so a master with %s would refuse writes; change it or the durability in a separate apply", n, text.Count(have, "replica"))
 	}
 	return ""
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // maxRetired limits the retired IDs in the goals. An instance that missed older IDs forgets them
@@ -65,7 +66,7 @@ func (ru run) writeLayout() (operation.Step, bool) {
 
 func (ru run) size() string {
 	g := ru.rec.Cluster.Into(fleet.GroupSpec{})
-	return fmt.Sprintf("%s with %s each, on %s", health.Count(g.Shards, "shard"), health.Count(g.Copies()-1, "replica"), strings.Join(g.Nodes, ", "))
+	return fmt.Sprintf("%s with %s each, on %s", text.Count(g.Shards, "shard"), text.Count(g.Copies()-1, "replica"), strings.Join(g.Nodes, ", "))
 }
 
 func (ru run) advance(to fleet.OperationPhase) (operation.Step, bool) {
@@ -197,7 +198,7 @@ func (ru run) removeMembers(members []fleet.ShardMember) (operation.Step, bool) 
 	l.Retired = l.Retired[max(0, len(l.Retired)-max(maxRetired, len(members))):]
 	ru.rec.Cluster = l
 	return operation.Step{Operations: []fleet.Operation{ru.op}, Groups: []fleet.Group{ru.rec},
-		Events: []fleet.Event{operation.Event(ru.state, ru.rec.Name, ru.op, "removed from the cluster: "+health.List(names), "operation "+ru.op.ID+"; their directories are set aside")}}, true
+		Events: []fleet.Event{operation.Event(ru.state, ru.rec.Name, ru.op, "removed from the cluster: "+text.List(names), "operation "+ru.op.ID+"; their directories are set aside")}}, true
 }
 
 // forget waits until, on all reporting nodes, the removed instances are stopped and forgotten

@@ -10,7 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Kinds returns the scale and reshard operations.
@@ -24,7 +24,7 @@ func Kinds() operation.Kinds {
 	}, {
 		Name: fleet.OperationReshard, Phases: []fleet.OperationPhase{fleet.OperationMoving}, Next: ofCluster(run.reshard), KeepsSpec: true,
 		Describe: func(op fleet.Operation) string {
-			return fmt.Sprintf("resharding of cluster %s (%s)", strings.Join(op.Groups, ", "), health.Count(Count(op.Cluster.Moves), "slot"))
+			return fmt.Sprintf("resharding of cluster %s (%s)", strings.Join(op.Groups, ", "), text.Count(Count(op.Cluster.Moves), "slot"))
 		},
 	}}
 }
@@ -79,10 +79,10 @@ func (ru run) wait(why string) (operation.Step, bool) { return operation.Wait(ru
 
 func (ru run) finish(outcome string) (operation.Step, bool) {
 	if p := ru.op.Cluster.Progress; p.Slots > 0 {
-		outcome += fmt.Sprintf("; %s moved in %s (keys: %d)", health.Count(p.Slots, "slot"), seconds(p.Took), p.Keys)
+		outcome += fmt.Sprintf("; %s moved in %s (keys: %d)", text.Count(p.Slots, "slot"), seconds(p.Took), p.Keys)
 	}
 	if n := ru.op.Cluster.Progress.Evicted; n > 0 {
-		outcome += "; the receiving shards evicted " + health.Count(int(n), "key") + " during the move"
+		outcome += "; the receiving shards evicted " + text.Count(int(n), "key") + " during the move"
 	}
 	s, due := operation.Finish(ru.state, ru.op, false, outcome)
 	s.Events = []fleet.Event{operation.Completed(ru.state, ru.rec.Name, ru.op, "change", outcome)}

@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 const (
@@ -182,9 +183,9 @@ func (s *search) whyUnfit(node cluster.Node) string {
 		return fmt.Sprintf("has reached instances = %d", s.want.Instances)
 	case maxmemory(s.want.Config) > 0:
 		return fmt.Sprintf("has %s and %s of memory, and each server needs a core and its maxmemory",
-			health.Count(r.Cores, "core"), health.Bytes(r.Memory))
+			text.Count(r.Cores, "core"), text.Bytes(r.Memory))
 	}
-	return fmt.Sprintf("has %s, and each server needs one unless instances is set", health.Count(r.Cores, "core"))
+	return fmt.Sprintf("has %s, and each server needs one unless instances is set", text.Count(r.Cores, "core"))
 }
 
 func membersOn(l *fleet.Layout, node string) int {

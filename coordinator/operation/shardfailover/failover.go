@@ -14,7 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 const (
@@ -85,9 +85,9 @@ func describe(op fleet.Operation) string {
 	case len(numbers) == 0:
 		return "switchover of the masters of " + group + " from " + op.Node
 	case op.To != "":
-		return fmt.Sprintf("switchover of shard %s of %s to %s", health.List(numbers), group, op.To)
+		return fmt.Sprintf("switchover of shard %s of %s to %s", text.List(numbers), group, op.To)
 	}
-	return fmt.Sprintf("switchover of shard %s of %s", health.List(numbers), group)
+	return fmt.Sprintf("switchover of shard %s of %s", text.List(numbers), group)
 }
 
 func next(state fleet.State, op fleet.Operation, o operation.Options) (operation.Step, bool) {

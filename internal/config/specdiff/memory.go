@@ -7,6 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // withChosenMemory completes both sides of a change with the group's chosen limit, as its goals have it.
@@ -24,7 +25,7 @@ func whyTooLarge(state fleet.State, was fleet.Directives, g fleet.GroupSpec) str
 		return ""
 	}
 	return fmt.Sprintf("maxmemory of %s does not fit on %s, so the kernel would kill the server before it refuses writes; "+
-		"add memory first, or leave room for a fork with %s", health.Bytes(limit), health.DescribeMemory(n), health.SafeSetting(n))
+		"add memory first, or leave room for a fork with %s", text.Bytes(limit), health.DescribeMemory(n), health.SafeSetting(n))
 }
 
 // ExceedsMemory reports whether the maxmemory of g is beyond the memory of one of its nodes.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // refuseUnknownPreferred refuses a preferred node that is probably misspelled. One that has left the group, or is
@@ -21,7 +22,7 @@ func (p *Plan) refuseUnknownPreferred(state fleet.State, old, next fleet.GroupSp
 		}
 		why := fmt.Sprintf("preferred_master names %q, which has no server of the group; its servers are on %s",
 			node, strings.Join(next.Nodes, ", "))
-		if near, ok := fleet.Nearest(node, next.Nodes); ok {
+		if near, ok := text.Nearest(node, next.Nodes); ok {
 			why += fmt.Sprintf("; did you mean %q?", near)
 		}
 		p.refuse(next.Name, why)

@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // checks collects the validation errors of a settings file.
@@ -205,7 +206,7 @@ func (ch *checks) oneOf(path, word string, known []string) {
 		return
 	}
 	hint := ""
-	if near, ok := fleet.Nearest(word, known); ok {
+	if near, ok := text.Nearest(word, known); ok {
 		hint = fmt.Sprintf("; did you mean %q?", near)
 	}
 	ch.addf(path, `unknown value %q; use "%s"%s`, word, strings.Join(known, `", "`), hint)

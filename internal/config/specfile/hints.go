@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // fieldsOf maps a struct's TOML keys to field indexes.
@@ -34,7 +35,7 @@ func (d *decoder) unknownKey(path, key string, values map[string]any, table refl
 	}
 	fields := d.fieldsOf(table)
 	known := slices.Sorted(maps.Keys(fields))
-	meant, ok = fleet.Nearest(key, known)
+	meant, ok = text.Nearest(key, known)
 	if fits := !isScalar(values[key]) || isSettable(table.Field(fields[meant]).Type); ok && fits && values[meant] == nil {
 		d.problemf(path, "unknown key; did you mean %s?", meant)
 		return meant, true

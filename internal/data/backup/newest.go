@@ -8,8 +8,8 @@ import (
 	"io"
 	"slices"
 
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // checkNewest checks that the newest backup is a safe default. A schedule also backs up a group
@@ -21,7 +21,7 @@ func (r *Repo) checkNewest(ctx context.Context, backups, unfinished []Entry) (wa
 			warnings = append(warnings, "the newer backup "+e.ID+" is not used: it is still running, or was interrupted")
 		}
 	}
-	keys, sawOwn := health.Count(int(newest.Keys()), "key"), false
+	keys, sawOwn := text.Count(int(newest.Keys()), "key"), false
 	for _, e := range slices.Backward(backups[:len(backups)-1]) {
 		earlier, otherKey := e.Manifest, errors.Is(e.problem, secret.ErrWrongKey)
 		if otherKey {
@@ -35,7 +35,7 @@ func (r *Repo) checkNewest(ctx context.Context, backups, unfinished []Entry) (wa
 		}
 		recreated, shrunk := earlier.GroupID != newest.GroupID, 2*newest.Keys() < earlier.Keys()
 		other := fmt.Sprintf("the earlier backup %s has %s; to restore it, use --backup %[1]s",
-			e.ID, health.Count(int(earlier.Keys()), "key"))
+			e.ID, text.Count(int(earlier.Keys()), "key"))
 		if otherKey {
 			other += ", and pass its key file with --old-key"
 		}

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/shards"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // attempt is one import attempt. It is valid until a master changes on either side.
@@ -271,7 +271,7 @@ func (a *attempt) copyAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.Progress(fmt.Sprintf("copying %s from %s", health.Count(int(all.Keys), "key"), a.From))
+	a.Progress(fmt.Sprintf("copying %s from %s", text.Count(int(all.Keys), "key"), a.From))
 	began := time.Now()
 	notifiedAt := began
 	copyKeys := keycopy.CopyMissing
@@ -384,7 +384,7 @@ func (a *attempt) follow(ctx context.Context) error {
 		if time.Since(notifiedAt) >= followProgressInterval {
 			notifiedAt = time.Now()
 			a.Progress(fmt.Sprintf("in sync: copied %s in %s; waiting for the cutover",
-				health.Count(changed, "changed key"), time.Since(began).Round(time.Millisecond)))
+				text.Count(changed, "changed key"), time.Since(began).Round(time.Millisecond)))
 		}
 		select {
 		case <-ctx.Done():

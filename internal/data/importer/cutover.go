@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/shards"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // errRefused means that the source still accepts writes and the import can continue.
@@ -274,7 +274,7 @@ func (a *attempt) copyLastChanges(ctx context.Context) error {
 	// A key that has expired is counted until its server removes it.
 	if want, has := there.Keys-there.Expiring, here.Keys-here.Expiring; err == nil && want != has {
 		return fmt.Errorf("%w: it has %s without an expiry, but the source has %d; "+
-			"keep clients off the group until the cutover", errCounts, health.Count(int(has), "key"), want)
+			"keep clients off the group until the cutover", errCounts, text.Count(int(has), "key"), want)
 	}
 	a.result.Keys = here.Keys
 	return err

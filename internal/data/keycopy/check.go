@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Check returns an error if the target lacks a database, function support or format that the source
@@ -170,7 +170,7 @@ func (sh *shard) hasDatabases(ctx context.Context, c Count) error {
 		highest = max(highest, db)
 	}
 	err := sh.client(highest).Ping(ctx).Err()
-	keys := health.Count(int(c.Databases[highest]), "key")
+	keys := text.Count(int(c.Databases[highest]), "key")
 	switch {
 	case err == nil:
 		return nil

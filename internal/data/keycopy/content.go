@@ -122,7 +122,7 @@ func (sh *shard) readAll(ctx context.Context, db int, commands ...command) ([]an
 			if commands[i][0] == "XINFO" {
 				name = commands[i][2]
 			}
-			return nil, sh.wrapError(ctx, fmt.Sprint(commands[i][0], " of ", Key{db, text(name)}), err)
+			return nil, sh.wrapError(ctx, fmt.Sprint(commands[i][0], " of ", Key{db, replyText(name)}), err)
 		}
 	}
 	return values, nil
@@ -183,7 +183,7 @@ func (sh *shard) hashParts(ctx context.Context, db int, name string, pairs []any
 		if i < len(expiries) && expiries[i] != int64(-1) {
 			p.expires, _ = expiries[i].(int64) // -2, for a field that is gone by now, is in the past too
 		}
-		parts[text(pairs[2*i])] = p
+		parts[replyText(pairs[2*i])] = p
 	}
 	return parts, nil
 }
@@ -205,7 +205,7 @@ func streamParts(stream map[string]any) map[string]part {
 		for _, consumer := range list(group["consumers"]) {
 			consumers = append(consumers, fields(consumer)["name"])
 		}
-		prefix := strconv.Quote(text(group["name"]))
+		prefix := strconv.Quote(replyText(group["name"]))
 		parts[prefix] = part{value: consumers}
 		add(prefix, group, "last-delivered-id", "pending") // not entries-read, which Redis 7.0 does not replicate
 	}
@@ -234,7 +234,7 @@ func (sh *shard) vectorParts(ctx context.Context, db int, name string, elements 
 			return nil, err
 		}
 		for i, element := range some {
-			parts["element "+text(element)] = part{value: replies[2*i : 2*i+2]}
+			parts["element "+replyText(element)] = part{value: replies[2*i : 2*i+2]}
 		}
 	}
 	return parts, nil

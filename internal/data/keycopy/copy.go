@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Done is the progress of a copy.
@@ -29,7 +29,7 @@ type Done struct {
 func Pace(done, total int64, elapsed time.Duration) string {
 	rate := float64(max(done, 1)) / max(elapsed, time.Millisecond).Seconds()
 	left := time.Duration(float64(max(total-done, 0))/rate+0.5) * time.Second
-	return fmt.Sprintf("%d of about %s (%.0f keys/s, %s left)", done, health.Count(int(total), "key"), rate, left)
+	return fmt.Sprintf("%d of about %s (%.0f keys/s, %s left)", done, text.Count(int(total), "key"), rate, left)
 }
 
 // Copy copies the function libraries and the keys of all databases, with absolute expiry times. It

@@ -33,7 +33,7 @@ func (sh *shard) functions(ctx context.Context) (map[string]string, error) {
 	all := map[string]string{}
 	for _, library := range list(reply) {
 		f := fields(library)
-		all[text(f["library_name"])] = text(f["library_code"])
+		all[replyText(f["library_name"])] = replyText(f["library_code"])
 	}
 	return all, err
 }
@@ -134,7 +134,7 @@ func list(reply any) []any {
 	return items
 }
 
-func text(reply any) string {
+func replyText(reply any) string {
 	s, _ := reply.(string)
 	return s
 }
@@ -143,7 +143,7 @@ func text(reply any) string {
 func fields(reply any) map[string]any {
 	all := map[string]any{}
 	for items := list(reply); len(items) >= 2; items = items[2:] {
-		all[text(items[0])] = items[1]
+		all[replyText(items[0])] = items[1]
 	}
 	return all
 }

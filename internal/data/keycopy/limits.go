@@ -76,7 +76,7 @@ func (s *Side) sizeCheck(ctx context.Context) *sizeCheck {
 // setting returns the number that follows after in a setting's value, or 0 if the setting is unknown.
 func (sh *shard) setting(ctx context.Context, name, after string) int64 {
 	reply, _ := sh.do(ctx, "CONFIG", "GET", name)
-	_, rest, _ := strings.Cut(strings.ReplaceAll(text(fields(reply)[name]), "slave", "replica"), after)
+	_, rest, _ := strings.Cut(strings.ReplaceAll(replyText(fields(reply)[name]), "slave", "replica"), after)
 	number, _, _ := strings.Cut(rest, " ")
 	n, _ := strconv.ParseInt(number, 10, 64)
 	return n
@@ -88,7 +88,7 @@ func (sh *shard) timeoutKey(ctx context.Context) string {
 		return "[group.cluster]: node_timeout"
 	}
 	const marker = "proc-title-template"
-	if reply, _ := sh.do(ctx, "CONFIG", "GET", marker); (fleet.Directives{marker: {text(fields(reply)[marker])}}).Synchronous() {
+	if reply, _ := sh.do(ctx, "CONFIG", "GET", marker); (fleet.Directives{marker: {replyText(fields(reply)[marker])}}).Synchronous() {
 		return "[group.sentinel]: lost_after"
 	}
 	return "[group.sentinel]: down_after"

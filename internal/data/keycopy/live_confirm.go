@@ -380,7 +380,7 @@ func (w *watch) abandon() {
 
 func (sh *shard) commandStats(ctx context.Context) (info, error) {
 	reply, err := sh.do(ctx, "INFO", "commandstats")
-	return parseInfo(text(reply)), err
+	return parseInfo(replyText(reply)), err
 }
 
 // calls returns a text that changes whenever the server runs one of the commands, which are separated by spaces.

@@ -138,7 +138,7 @@ func (p *pieces) readString(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		p.h.Write([]byte(text(piece)))
+		p.h.Write([]byte(replyText(piece)))
 	}
 	return nil
 }
@@ -155,7 +155,7 @@ func (p *pieces) readByRank(ctx context.Context, kind string) error {
 		}
 		for i, item := range list(piece) {
 			if kind == "zset" && i%2 == 1 {
-				item = scoreBits(text(item))
+				item = scoreBits(replyText(item))
 			}
 			p.add(item)
 		}
@@ -187,7 +187,7 @@ func (p *pieces) readUnordered(ctx context.Context, kind string) error {
 			subtle.XORBytes(all, all, []byte(p.digest()))
 			p.firstExpiry = earlier(p.firstExpiry, m.expires)
 		}
-		cursor, seen = text(page[0]), seen+int64(len(members))
+		cursor, seen = replyText(page[0]), seen+int64(len(members))
 	}
 	if seen > p.length { // a scan can repeat members while the server resizes the table
 		return errTouched
@@ -203,7 +203,7 @@ func (p *pieces) members(ctx context.Context, kind string, page []any) (map[stri
 	}
 	members := make(map[string]part, len(page))
 	for _, name := range page {
-		members[text(name)] = part{}
+		members[replyText(name)] = part{}
 	}
 	return members, nil
 }
@@ -239,7 +239,7 @@ func rangeAfter(item any) string {
 	} else if entry := list(item); len(entry) > 0 {
 		item = entry[0]
 	}
-	return "(" + text(item)
+	return "(" + replyText(item)
 }
 
 func (p *pieces) readArray(ctx context.Context) error {
@@ -273,7 +273,7 @@ func (p *pieces) readVectors(ctx context.Context) error {
 	}, func(elements []any) error {
 		parts, err := p.from.vectorParts(ctx, p.db, p.name, elements)
 		for _, element := range elements {
-			p.add(element, parts["element "+text(element)].value)
+			p.add(element, parts["element "+replyText(element)].value)
 		}
 		return err
 	})

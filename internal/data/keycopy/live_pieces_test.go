@@ -81,7 +81,7 @@ func TestLargeKeys(t *testing.T) {
 		t.Errorf("the intact replica: %s", two)
 	}
 	for _, whole := range []string{"get", "smembers", "hgetall", "dump"} {
-		if stats := text(g.master.Do("INFO", "commandstats")); strings.Contains(stats, "cmdstat_"+whole+":") {
+		if stats := replyText(g.master.Do("INFO", "commandstats")); strings.Contains(stats, "cmdstat_"+whole+":") {
 			t.Errorf("a large key was read with %s", whole)
 		}
 	}

@@ -107,7 +107,7 @@ func streamWrites(table []any) (names []string) {
 	for _, entry := range table {
 		c := list(entry)
 		if len(c) > categories && slices.Contains(list(c[flags]), "write") && slices.Contains(list(c[categories]), "@stream") {
-			names = append(names, strings.ToLower(text(c[name])))
+			names = append(names, strings.ToLower(replyText(c[name])))
 		}
 		if len(c) > subcommands {
 			names = append(names, streamWrites(list(c[subcommands]))...)

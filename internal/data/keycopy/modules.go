@@ -55,7 +55,7 @@ func (s *Side) SearchIndexes(ctx context.Context) (names []string) {
 		}
 		reply, _ := sh.do(ctx, "FT._LIST") // unknown without such a module
 		for _, name := range list(reply) {
-			names = append(names, text(name))
+			names = append(names, replyText(name))
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names)))

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 const (
@@ -65,7 +65,7 @@ func (sh *shard) checkUnchanged(ctx context.Context) (info, error) {
 	// Evictions before the copy started cannot affect copied keys.
 	if evicted := now.number("evicted_keys") - sh.evicted.Load(); evicted > 0 && sh.pace.bytes.Load() > 0 {
 		return nil, fmt.Errorf("%s has evicted %s during the copy: its maxmemory of %s is too small for the data",
-			sh.server, health.Count(int(evicted), "key"), now["maxmemory_human"])
+			sh.server, text.Count(int(evicted), "key"), now["maxmemory_human"])
 	}
 	return now, nil
 }

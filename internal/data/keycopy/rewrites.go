@@ -39,7 +39,7 @@ func (s *Side) setRewriteSize(ctx context.Context, size int64) {
 				l := newLink(known.server)
 				defer l.close()
 				reply, _ := l.do(ctx, "CONFIG", "GET", rewriteSetting)
-				now, _ := strconv.ParseInt(text(fields(reply)[rewriteSetting]), 10, 64)
+				now, _ := strconv.ParseInt(replyText(fields(reply)[rewriteSetting]), 10, 64)
 				if now != size && now >= defaultRewriteSize && (now == defaultRewriteSize || now%rewriteStep == 1) {
 					_, _ = l.do(ctx, "CONFIG", "SET", rewriteSetting, size)
 				}

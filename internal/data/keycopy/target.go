@@ -32,7 +32,7 @@ func (s *Side) Marked(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	reply, err := sh.do(ctx, "GET", markKey)
-	return text(reply), err
+	return replyText(reply), err
 }
 
 // Clear deletes all keys and functions and sets mark in the same pipeline. It waits until the

@@ -22,9 +22,9 @@ import (
 	"github.com/redfleet/redfleet/internal/data/tempserver"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Options configures a restore. The zero value uses the host's defaults.
@@ -318,7 +318,7 @@ func checkCounts(c keycopy.Count, want backup.Shard) error {
 	lasting, expiring := want.Keys-want.Expiring-(c.Keys-c.Expiring), want.Expiring-c.Expiring
 	if lasting < 0 || expiring < 0 || lasting+expiring > want.Fading {
 		return fmt.Errorf("%w: slots %s have %s, %d with an expiry; expected %d and %d",
-			errCount, want.Slots.Brief(), health.Count(int(c.Keys), "key"), c.Expiring, want.Keys, want.Expiring)
+			errCount, want.Slots.Brief(), text.Count(int(c.Keys), "key"), c.Expiring, want.Keys, want.Expiring)
 	}
 	return nil
 }

@@ -16,9 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/sys/kernel"
 	"github.com/redfleet/redfleet/internal/sys/osdep"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // ErrNoSpace means the host lacks memory or disk space.
@@ -112,7 +112,7 @@ func (d *Dir) Fits(bytes int64) error {
 	reserve := reserveOf(int64(disk.Blocks) * osdep.BlockSize(&disk))
 	if free := int64(disk.Bavail) * osdep.BlockSize(&disk); bytes > free-reserve {
 		return fmt.Errorf("%w: the files need %s, and %s has %s free, of which %s is reserved; set TMPDIR to a directory on a larger disk",
-			ErrNoSpace, health.Bytes(bytes), filepath.Dir(d.Path), health.Bytes(max(free, 0)), health.Bytes(reserve))
+			ErrNoSpace, text.Bytes(bytes), filepath.Dir(d.Path), text.Bytes(max(free, 0)), text.Bytes(reserve))
 	}
 	return nil
 }

@@ -18,9 +18,9 @@ import (
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/format/rdb"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/sys/osdep"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // ErrRefused means the engine rejected the files. A newer format yields keycopy.ErrNewer instead.
@@ -78,7 +78,7 @@ func Start(ctx context.Context, e engine.Engine, d *Dir, progress func(share flo
 	head := headOf(base) // a base can be commands too
 	if free := freeMemory(os.DirFS("/")); head.UsedMem > free {
 		return nil, fmt.Errorf("%w: it used %s of memory on the source server, and %s is available here; use a host with more memory",
-			ErrNoSpace, health.Bytes(head.UsedMem), health.Bytes(max(free, 0)))
+			ErrNoSpace, text.Bytes(head.UsedMem), text.Bytes(max(free, 0)))
 	}
 	if base != "" && !isSnapshot(base) {
 		base, increments = "", append([]string{base}, increments...)

@@ -14,7 +14,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // unpack reads a compressed file, an archive or a pipe once, and returns the temporary file or directory that holds
@@ -194,7 +194,7 @@ func (e extractor) writeFile(name string, content io.Reader, modified time.Time)
 	for written := int64(0); err == nil; written += chunk {
 		if err = e.fits(chunk); errors.Is(err, ErrNoSpace) {
 			err = fmt.Errorf("%w: the disk is nearly full after unpacking %s; set TMPDIR to a directory on a larger disk",
-				ErrNoSpace, health.Bytes(written))
+				ErrNoSpace, text.Bytes(written))
 		} else if err = cmp.Or(err, context.Cause(e.ctx)); err == nil {
 			_, err = io.CopyN(out, content, chunk)
 		}

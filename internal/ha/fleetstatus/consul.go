@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 const withoutConsul = "without Consul, synchronous groups cannot fail over and nothing can be changed"
@@ -14,7 +14,7 @@ const withoutConsul = "without Consul, synchronous groups cannot fail over and n
 // ConsulSummary says how many more servers Consul can lose.
 func ConsulSummary(h fleet.ConsulHealth) string {
 	text := fmt.Sprintf("%d of %s healthy; it can lose %d more",
-		len(h.Servers)-len(h.Failed()), health.Count(len(h.Servers), "server"), h.CanLose)
+		len(h.Servers)-len(h.Failed()), text.Count(len(h.Servers), "server"), h.CanLose)
 	if !h.RaftChecked {
 		text += " (Raft not checked: that needs `operator read`)"
 	}

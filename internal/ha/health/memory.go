@@ -5,6 +5,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // MemoryLimit returns the limit that a group's servers have, or are about to get from its spec g.
@@ -29,16 +30,16 @@ func MemoryWarnings(state fleet.State, g fleet.GroupSpec) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("the chosen maxmemory of %s leaves no room for a fork on %s; add memory, or lower it with %s",
-		Bytes(limit.Bytes), DescribeMemory(n), SafeSetting(n))}
+		text.Bytes(limit.Bytes), DescribeMemory(n), SafeSetting(n))}
 }
 
 // DescribeMemory names a node and its memory.
 func DescribeMemory(n fleet.NodeMemory) string {
-	text := fmt.Sprintf("%s, which has %s of memory", n.Node, Bytes(n.Bytes))
+	description := fmt.Sprintf("%s, which has %s of memory", n.Node, text.Bytes(n.Bytes))
 	if n.Servers > 1 {
-		text += fmt.Sprintf(" for %d servers", n.Servers)
+		description += fmt.Sprintf(" for %d servers", n.Servers)
 	}
-	return text
+	return description
 }
 
 // SafeSetting returns the line of a spec that leaves room for a fork on n.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // EventOf returns a readable event for a node's marks. Its kind is EventSentinel if any came from a
@@ -61,7 +61,7 @@ func describe(e fleet.TraceEvent) string {
 	case fleet.MarkWaited:
 		return "proxy " + e.Of + " routes to the new master: " + DescribeImpact(e)
 	case fleet.MarkDropped:
-		return health.Count(e.Count, "earlier trace event") + " omitted"
+		return text.Count(e.Count, "earlier trace event") + " omitted"
 	}
 	return fill(e, map[string]string{
 		fleet.MarkServes:     "OF accepts writes",
@@ -132,10 +132,10 @@ func fill(e fleet.TraceEvent, sentences map[string]string) string {
 func DescribeImpact(e fleet.TraceEvent) string {
 	waited, failed := "no command waited", "no errors"
 	if e.Count > 0 {
-		waited = fmt.Sprintf("%s waited up to %s", health.Count(e.Count, "command"), formatDuration(e.For.Std()))
+		waited = fmt.Sprintf("%s waited up to %s", text.Count(e.Count, "command"), formatDuration(e.For.Std()))
 	}
 	if e.Errors > 0 {
-		failed = health.Count(e.Errors, "error")
+		failed = text.Count(e.Errors, "error")
 	}
 	return waited + "; " + failed
 }

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // fatalConfig matches the error that both engines print for an invalid configuration:
@@ -79,7 +79,7 @@ func (va *validator) reject(ctx context.Context, p *probe, line int, complaint s
 	va.refusalsLeft--
 	if !slices.Contains(va.known, p.name) {
 		p.problem = va.engine.String() + UnknownDirective
-		if near, ok := fleet.Nearest(p.name, va.known); ok {
+		if near, ok := text.Nearest(p.name, va.known); ok {
 			p.problem += fmt.Sprintf("; did you mean %s?", near)
 		}
 		return nil

@@ -16,9 +16,9 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/escape/terminal"
-	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/textfile"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // describeParams returns the API parameters of a request: its arguments, and its flags that are not local.
@@ -107,14 +107,14 @@ func (c *command) serve(ctx context.Context, host Coordinator, from api.Call) er
 // sentFiles returns a reader for the files of an API call.
 func sentFiles(files map[string]string) secret.Files {
 	return func(name string) ([]byte, error) {
-		text, sent := files[name]
+		content, sent := files[name]
 		if !sent { // do not echo the name: it may be the password or spec itself
-			return nil, fmt.Errorf(`the request refers to a file that is not among its %s; a coordinator does not read local files, so send the content under that name in "files"`, health.Count(len(files), "file"))
+			return nil, fmt.Errorf(`the request refers to a file that is not among its %s; a coordinator does not read local files, so send the content under that name in "files"`, text.Count(len(files), "file"))
 		}
-		if len(text) > textfile.MaxSize {
+		if len(content) > textfile.MaxSize {
 			return nil, fmt.Errorf("%s is larger than the limit of %d bytes", name, textfile.MaxSize)
 		}
-		return []byte(strings.TrimPrefix(text, "\ufeff")), nil
+		return []byte(strings.TrimPrefix(content, "\ufeff")), nil
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/config/specfile"
-	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // otherVariable matches the NAME=VALUE pairs that are not meant as settings: those that Kubernetes injects for a
@@ -35,7 +35,7 @@ func readSettings[T any](file string, warnings io.Writer, read func(specfile.Sou
 			continue
 		}
 		hint := ""
-		if near, ok := fleet.Nearest(key, known); ok {
+		if near, ok := text.Nearest(key, known); ok {
 			hint = "; did you mean " + prefix + near + "?"
 		}
 		fmt.Fprintf(warnings, "warning: %s is not a setting of this daemon and is ignored%s\n", name, hint)

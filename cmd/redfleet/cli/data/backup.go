@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/internal/data/backup"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 type backupFlags struct {
@@ -87,9 +88,9 @@ func backupProgress(w io.Writer) func(backup.Progress) {
 		shown, seen[p.Stage] = time.Now(), true
 		switch {
 		case p.Total > 0:
-			fmt.Fprintf(w, "%s: %s of %s\n", p.Stage, view.Bytes(p.Done), view.Bytes(p.Total))
+			fmt.Fprintf(w, "%s: %s of %s\n", p.Stage, text.Bytes(p.Done), text.Bytes(p.Total))
 		case p.Done > 0:
-			fmt.Fprintf(w, "%s: %s\n", p.Stage, view.Bytes(p.Done))
+			fmt.Fprintf(w, "%s: %s\n", p.Stage, text.Bytes(p.Done))
 		default:
 			fmt.Fprintln(w, p.Stage)
 		}

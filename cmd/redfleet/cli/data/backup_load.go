@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 func newBackupVerify() *cobra.Command {
@@ -37,7 +37,7 @@ failed verification.`,
 			}
 			proof := result.Proof
 			return errors.Join(err, f.out.Printf(cmd, proof, "backup %s of %s/%s is verified: %s %s loaded %s, matching the count at backup time\n",
-				proof.Backup, result.Fleet, args[0], proof.Engine, proof.Version, health.Count(int(proof.Keys), "key")))
+				proof.Backup, result.Fleet, args[0], proof.Engine, proof.Version, text.Count(int(proof.Keys), "key")))
 		},
 	}
 	f.add(cmd)

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 func newBackupList() *cobra.Command {
@@ -70,7 +70,7 @@ Exit codes: 0 deleted, or nothing to delete · 1 failed · 2 not confirmed.`,
 			case err != nil:
 				return err
 			case result.Empty():
-				return f.out.Printf(cmd, result.Expired, "nothing to remove; kept: %s\n", health.Count(result.Kept, "backup"))
+				return f.out.Printf(cmd, result.Expired, "nothing to remove; kept: %s\n", text.Count(result.Kept, "backup"))
 			}
 			return f.out.Printf(cmd, result.Expired, "removed %s\n", result.Describe())
 		},

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/internal/data/importer"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 func newImport() *cobra.Command {
@@ -79,7 +79,7 @@ into the group is in progress · 2 not confirmed · 6 the outcome is not known y
 
 func printImported(w io.Writer, group string, r importer.Result) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "Group %s imported %s from %s.", group, health.Count(int(r.Keys), "key"), r.From)
+	fmt.Fprintf(&b, "Group %s imported %s from %s.", group, text.Count(int(r.Keys), "key"), r.From)
 	if len(r.Fenced) > 0 {
 		fmt.Fprintf(&b, " Writes were paused for %d ms.\nThese servers now reject writes: %s.", r.PausedMS, strings.Join(r.Fenced, ", "))
 	}

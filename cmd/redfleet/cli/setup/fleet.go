@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/admin/uninstall"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 func newFleet(app *cmdutil.App) *cobra.Command {
@@ -139,7 +139,7 @@ func previewLeft(w io.Writer, l *uninstall.Left) error {
   nodes     %s
   services  %s
 These include the encrypted group passwords. After the removal, the only copies are in the nodes' local files.
-`, l.Fleet, health.Count(len(l.Keys), "record"), l.Fleet, orNone(l.Groups), orNone(nodes), orNone(l.Services))
+`, l.Fleet, text.Count(len(l.Keys), "record"), l.Fleet, orNone(l.Groups), orNone(nodes), orNone(l.Services))
 	return err
 }
 

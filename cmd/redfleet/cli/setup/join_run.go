@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -189,7 +189,7 @@ func (r joinRun) preflight(ctx context.Context, plan *join.Plan, installs bool) 
 	if !d.OK {
 		return admin.WithCode(admin.ExitCheckFailed, fmt.Errorf("this host is not ready to run instances (%s); nothing was changed. Fix the "+
 			"errors, or skip a check with --ignore NAME",
-			health.Count(d.Errors, "error")))
+			text.Count(d.Errors, "error")))
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/config/revisions"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Commands returns the top-level commands of this group.
@@ -57,7 +57,7 @@ func printCheck(t *cmdutil.Terminal, r *admin.SpecCheck) error {
 	} else if len(r.Engines) > 0 {
 		engines = "; directives validated by " + strings.Join(r.Engines, " and ")
 	}
-	return t.Printf("%s is valid: fleet %s, %s%s\n", r.File, r.Fleet, health.Count(r.Groups, "group"), engines)
+	return t.Printf("%s is valid: fleet %s, %s%s\n", r.File, r.Fleet, text.Count(r.Groups, "group"), engines)
 }
 
 func newShow(app *cmdutil.App) *cobra.Command {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/adopt"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // adopted returns the status line of an adopted group.
@@ -19,7 +19,7 @@ func adopted(a fleet.AdoptedStatus, s Style) string {
 	if len(a.Shared) == 0 {
 		return moved(a, s)
 	}
-	return moved(a, s) + "\n  " + s.warn(health.Count(len(a.Shared), "shared sentinel")+" still voting") + s.dim("; once no client uses them, run: redfleet adopt --leave-shared")
+	return moved(a, s) + "\n  " + s.warn(text.Count(len(a.Shared), "shared sentinel")+" still voting") + s.dim("; once no client uses them, run: redfleet adopt --leave-shared")
 }
 
 func moved(a fleet.AdoptedStatus, s Style) string {

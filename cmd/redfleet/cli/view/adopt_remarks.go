@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/coordinator/adopt"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // remark is a sentence about an adoption, with everything to which it applies.
@@ -85,7 +85,7 @@ func (r *remark) subject(groups int) string {
 	}
 	var parts []string
 	for _, p := range merged {
-		parts = append(parts, health.List(p.units)+" on "+health.List(p.nodes))
+		parts = append(parts, text.List(p.units)+" on "+text.List(p.nodes))
 	}
 	switch {
 	case len(parts) > 0:
@@ -95,7 +95,7 @@ func (r *remark) subject(groups int) string {
 	case len(r.groups) == groups:
 		return "all groups: "
 	}
-	return health.List(r.groups) + ": "
+	return text.List(r.groups) + ": "
 }
 
 // writeRemarks writes what the groups keep, and their warnings and refusals, each once.
@@ -128,7 +128,7 @@ func writeRemarks(w io.Writer, found []adopt.Finding, s Style) error {
 	}
 	var b strings.Builder
 	if len(ports) > 0 {
-		fmt.Fprintf(&b, "the nodes and clients must be able to reach the new, dedicated sentinels on %s\n", health.List(ports))
+		fmt.Fprintf(&b, "the nodes and clients must be able to reach the new, dedicated sentinels on %s\n", text.List(ports))
 	}
 	for _, r := range slices.Concat(kept, warnings, refusals) {
 		if r.varies {

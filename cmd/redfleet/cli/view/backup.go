@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/data/backup"
 	"github.com/redfleet/redfleet/internal/data/restore"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Backup writes a summary of a completed backup.
@@ -22,7 +22,7 @@ func Backup(w io.Writer, m backup.Manifest, store string, took time.Duration) er
 	}
 	stored, plain := m.Size()
 	_, err := fmt.Fprintf(w, "backup %s of %s/%s saved to %s in %s\n  %s as of %s, %s (%s uncompressed), from %s\n", m.ID, m.Fleet, m.Group, store, Age(took),
-		health.Count(int(m.Keys()), "key"), m.At.Format(time.RFC3339), Bytes(stored), Bytes(plain), strings.Join(sources, ", "))
+		text.Count(int(m.Keys()), "key"), m.At.Format(time.RFC3339), text.Bytes(stored), text.Bytes(plain), strings.Join(sources, ", "))
 	return err
 }
 
@@ -34,7 +34,7 @@ func Backups(w io.Writer, group, store string, l backup.Listing, now time.Time, 
 	t := newTable(s, "backup", "time", "age", "keys", "shards", "size", "engine", "state")
 	var problems, losses []string
 	for _, e := range l.Backups {
-		row := table.Row{e.ID, e.At.Format(time.RFC3339), Age(now.Sub(e.At)), "", "", Bytes(e.Size), "", "not verified"}
+		row := table.Row{e.ID, e.At.Format(time.RFC3339), Age(now.Sub(e.At)), "", "", text.Bytes(e.Size), "", "not verified"}
 		if m := e.Manifest; m != nil {
 			row[3], row[4], row[6] = fmt.Sprint(m.Keys()), fmt.Sprint(len(m.Shards)), m.Shards[0].Engine+" "+m.Shards[0].Version
 		}
@@ -67,9 +67,9 @@ func Backups(w io.Writer, group, store string, l backup.Listing, now time.Time, 
 		const none = "no point-in-time recovery range yet; with log = true in [group.backup], one appears within seconds"
 		return writeLines(w, "", strings.Join(append(lines, "", none), "\n"))
 	}
-	heading := "the log (" + Bytes(l.LogSize) + ") allows point-in-time recovery to each second of this range"
+	heading := "the log (" + text.Bytes(l.LogSize) + ") allows point-in-time recovery to each second of this range"
 	if len(l.Gaps) > 0 {
-		heading = "the log (" + Bytes(l.LogSize) + ") has " + health.Count(len(l.Gaps), "gap") + " that cannot be restored"
+		heading = "the log (" + text.Bytes(l.LogSize) + ") has " + text.Count(len(l.Gaps), "gap") + " that cannot be restored"
 	}
 	ranges := newTable(s, "from", "to", "length", "state")
 	add := func(span backup.Window, state string) {
@@ -126,7 +126,7 @@ func backupStatus(b fleet.BackupStatus, s Style) string {
 func Exported(w io.Writer, group string, e restore.Exported, s Style) error {
 	t := newTable(s, "file", "slots", "keys", "size", "written by")
 	for _, f := range e.Files {
-		t.AppendRow(table.Row{f.Path, f.Slots.Brief(), fmt.Sprint(f.Keys), Bytes(f.Size), f.Engine + " " + f.Version})
+		t.AppendRow(table.Row{f.Path, f.Slots.Brief(), fmt.Sprint(f.Keys), text.Bytes(f.Size), f.Engine + " " + f.Version})
 	}
 	at := e.At.UTC().Format(time.RFC3339)
 	heading := fmt.Sprintf("exported %s as of %s, from backup %s", s.bold(group), at, e.Backup)
@@ -204,7 +204,7 @@ func restoredReplicas(r restore.Result) string {
 	switch {
 	case r.Unconfirmed > 0:
 		return fmt.Sprintf("the data has reached %d of %s\n  warning: %s did not answer or replicate; see redfleet status",
-			r.Replicas, health.Count(r.Replicas+r.Unconfirmed, "replica"), health.Count(r.Unconfirmed, "server"))
+			r.Replicas, text.Count(r.Replicas+r.Unconfirmed, "replica"), text.Count(r.Unconfirmed, "server"))
 	case r.Replicas == 0:
 		return "no running replica"
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // widthBeforeSeen is the total width of the columns before "seen".
@@ -107,7 +107,7 @@ func preflightSum(d preflight.Document, s Style) string {
 	if d.Spec != "" {
 		who += ", based on " + d.Spec
 	}
-	text := fmt.Sprintf("%s: %s, %s in %d checks", who, health.Count(d.Errors, "error"), health.Count(d.Warnings, "warning"), len(d.Checks))
+	text := fmt.Sprintf("%s: %s, %s in %d checks", who, text.Count(d.Errors, "error"), text.Count(d.Warnings, "warning"), len(d.Checks))
 	switch {
 	case d.Errors > 0:
 		return s.bad(text) + "; no new instances can be installed on this node"

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/internal/ha/traffic"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // BusiestClients writes what is missing, the busiest clients and the hottest keys. Unprintable names are already quoted.
@@ -59,7 +60,7 @@ func clientTables(r traffic.Ranking, s Style) string {
 			share = fmt.Sprintf("%.0f%%", 100**c.TimeShare)
 		}
 		clients.AppendRow(table.Row{c.Address, cmp.Or(c.Name, "-"), cmp.Or(c.User, "-"), via, c.Connections, rate, in, out,
-			Bytes(c.Buffered), share, cmp.Or(mainCommands(c), "-")})
+			text.Bytes(c.Buffered), share, cmp.Or(mainCommands(c), "-")})
 	}
 	text := clients.Render()
 	if r.Omitted > 0 {
@@ -101,7 +102,7 @@ func measureOf(c traffic.Client, by string) string {
 	case traffic.ByConnections:
 		return fmt.Sprint(c.Connections)
 	}
-	return Bytes(c.Buffered) + " of unread replies"
+	return text.Bytes(c.Buffered) + " of unread replies"
 }
 
 func hotKeys(keys []traffic.Key, s Style) string {

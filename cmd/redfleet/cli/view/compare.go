@@ -10,7 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // maxComparedKeys limits the keys that are listed for each replica. The JSON has more.
@@ -69,15 +69,15 @@ func comparisonSummary(c admin.Comparison) string {
 	for _, n := range byMaster {
 		skipped += n
 	}
-	keys, rest := health.Count(int(c.Keys), "key"), ""
+	keys, rest := text.Count(int(c.Keys), "key"), ""
 	if skipped > 0 {
 		keys = fmt.Sprintf("%d of %s", max(c.Keys-skipped, 0), keys)
-		rest = fmt.Sprintf("; %s not compared", health.Count(int(skipped), "key"))
+		rest = fmt.Sprintf("; %s not compared", text.Count(int(skipped), "key"))
 	}
 	if incomplete > 0 {
-		rest += fmt.Sprintf("; %s not compared completely", health.Count(incomplete, "replica"))
+		rest += fmt.Sprintf("; %s not compared completely", text.Count(incomplete, "replica"))
 	}
-	return fmt.Sprintf("Compared %s in %.1f s: %s%s", keys, c.Seconds, health.Count(int(c.Differences), "difference"), rest)
+	return fmt.Sprintf("Compared %s in %.1f s: %s%s", keys, c.Seconds, text.Count(int(c.Differences), "difference"), rest)
 }
 
 func comparedKeys(r admin.ReplicaComparison) (lines []string) {

@@ -11,13 +11,13 @@ import (
 	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Deployment writes the result of `redfleet deploy` or `redfleet uninstall`.
 func Deployment(w io.Writer, r deploy.Result) error {
 	var b strings.Builder
-	hosts := health.Count(len(r.Hosts), "host")
+	hosts := text.Count(len(r.Hosts), "host")
 	switch {
 	case r.DryRun && r.Changed:
 		fmt.Fprintf(&b, "\nredfleet deploy would make these changes to fleet %s:\n", r.Fleet)
@@ -51,7 +51,7 @@ func Deployment(w io.Writer, r deploy.Result) error {
 // Pull writes the result of `redfleet pull`.
 func Pull(w io.Writer, r deploy.Result) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "\nThe directory %s now describes fleet %s as it is deployed on %s.\n", r.Dir, r.Fleet, health.Count(len(r.Hosts), "host"))
+	fmt.Fprintf(&b, "\nThe directory %s now describes fleet %s as it is deployed on %s.\n", r.Dir, r.Fleet, text.Count(len(r.Hosts), "host"))
 	for _, note := range r.Notes {
 		fmt.Fprintf(&b, "note: %s\n", note)
 	}
@@ -134,7 +134,7 @@ func nextCommands(r deploy.Result) []Hint {
 		needCA = append(needCA, "your browser")
 	}
 	if len(needCA) > 0 {
-		add("redfleet tls ca >ca.pem", "the CA for "+health.List(needCA))
+		add("redfleet tls ca >ca.pem", "the CA for "+text.List(needCA))
 	}
 	return commands
 }

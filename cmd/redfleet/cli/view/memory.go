@@ -2,7 +2,7 @@ package view
 
 import (
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // memoryLimit returns the line with a group's memory limit, preceded by a line break, or "" if it has none.
@@ -10,7 +10,7 @@ func memoryLimit(limit *fleet.MemoryLimit, s Style) string {
 	if limit == nil {
 		return ""
 	}
-	text := "maxmemory: " + health.Bytes(limit.Bytes) + " per server"
+	text := "maxmemory: " + text.Bytes(limit.Bytes) + " per server"
 	if limit.Chosen {
 		text += ", chosen by redfleet"
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Preview writes what a command is about to do, or has just submitted.
@@ -158,7 +158,7 @@ func Scaling(w io.Writer, p scaling.Plan, shares func(shard int) string, s Style
 	fmt.Fprintf(&b, "cluster %s\n", s.bold(p.Group))
 	_ = write(&b, "  ", t) // cannot fail
 	for _, m := range p.Moves {
-		fmt.Fprintf(&b, "  %s from shard %d to shard %d: %s\n", health.Count(m.Slots.Count(), "slot"), m.From, m.To, m.Slots.Brief())
+		fmt.Fprintf(&b, "  %s from shard %d to shard %d: %s\n", text.Count(m.Slots.Count(), "slot"), m.From, m.To, m.Slots.Brief())
 	}
 	for _, text := range p.Warnings {
 		fmt.Fprintln(&b, s.warn("note:"), text)

@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/escape/terminal"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Status writes each group's state, the reason for it, and its members.
@@ -191,7 +192,7 @@ func link(a fleet.Assessment, r fleet.ReplicaStatus, s Style) string {
 		}
 	}
 	if r.LagBytes > 0 {
-		words += s.warn(fmt.Sprintf(", %s behind", Bytes(r.LagBytes)))
+		words += s.warn(fmt.Sprintf(", %s behind", text.Bytes(r.LagBytes)))
 	}
 	return words
 }

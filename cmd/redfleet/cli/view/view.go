@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/escape/terminal"
-	"github.com/redfleet/redfleet/internal/ha/health"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
@@ -126,6 +125,3 @@ func Age(d time.Duration) string {
 		return fmt.Sprintf("%.0fd", d.Hours()/24)
 	}
 }
-
-// Bytes formats a size in the largest binary unit that fits.
-func Bytes(n int64) string { return health.Bytes(n) }

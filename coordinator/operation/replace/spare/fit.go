@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // packagedUnit matches the units that distributions start on installation. An agent disables them if they are unused.
@@ -48,7 +48,7 @@ func (l Lost) whyUnfit(state fleet.State, spare string) string {
 	case !r.KnowsSpareChecks:
 		return "its agent runs an older version; upgrade it"
 	case r.Memory < lost.Memory/10*9: // equal hosts report slightly different amounts
-		return fmt.Sprintf("it has %s of memory, and %s has %s", health.Bytes(r.Memory), l.Node, health.Bytes(lost.Memory))
+		return fmt.Sprintf("it has %s of memory, and %s has %s", text.Bytes(r.Memory), l.Node, text.Bytes(lost.Memory))
 	}
 	for _, u := range r.Foreign {
 		needed := slices.ContainsFunc(state.Goals[l.Node].Instances, func(i fleet.InstanceGoal) bool {

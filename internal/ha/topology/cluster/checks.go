@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Names of the cluster-specific checks.
@@ -60,7 +61,7 @@ func names(g health.Group, ids []string) string {
 			out = append(out, id[:min(8, len(id))])
 		}
 	}
-	return health.List(out)
+	return text.List(out)
 }
 
 // live returns the IDs whose instances are up.
@@ -101,7 +102,7 @@ func masterlessShards(g health.Group) []health.Shard {
 
 func checkSlots(g health.Group, f *health.Finding) {
 	f.Want = "every slot has exactly one master, and none is open"
-	f.Seen = fmt.Sprintf("%d on %s", fleet.SlotCount, health.Count(len(voters(g)), "master"))
+	f.Seen = fmt.Sprintf("%d on %s", fleet.SlotCount, text.Count(len(voters(g)), "master"))
 	f.RelyOn(health.Live(g.Servers)...)
 	if lost(g) {
 		f.Fail("no running master owns slots", unserved(g).Brief())
@@ -124,7 +125,7 @@ func checkSlots(g health.Group, f *health.Finding) {
 
 func checkState(g health.Group, f *health.Finding) {
 	f.Want = "cluster_state is ok on every server"
-	f.Seen = "ok on " + health.Count(len(health.Live(g.Servers)), "server")
+	f.Seen = "ok on " + text.Count(len(health.Live(g.Servers)), "server")
 	f.RelyOn(health.Live(g.Servers)...)
 	var down []string
 	for _, i := range health.Live(g.Servers) {
@@ -139,7 +140,7 @@ func checkState(g health.Group, f *health.Finding) {
 
 func checkAgreement(g health.Group, f *health.Finding) {
 	f.Want = "every server knows exactly the other members and sees the same slot owners"
-	f.Seen = health.Count(len(health.Live(g.Servers)), "server") + " agree"
+	f.Seen = text.Count(len(health.Live(g.Servers)), "server") + " agree"
 	views := map[string][]string{}
 	for _, i := range health.Live(g.Servers) {
 		f.RelyOn(i)
@@ -169,7 +170,7 @@ func checkAgreement(g health.Group, f *health.Finding) {
 func checkBus(g health.Group, f *health.Finding) {
 	up := health.Live(g.Servers)
 	f.Want = "all servers reach each other on the cluster bus"
-	f.Seen = health.Count(len(up)*(len(up)-1), "pair") + " connected"
+	f.Seen = text.Count(len(up)*(len(up)-1), "pair") + " connected"
 	for _, i := range up {
 		f.RelyOn(i)
 		if silent := live(g, slices.Concat(ReportOf(i).Failing, ReportOf(i).Unreached)); len(silent) > 0 {
@@ -185,7 +186,7 @@ func checkMasters(g health.Group, f *health.Finding) {
 		f.RelyOn(s.Master)
 	}
 	f.Want = "no node has half of the masters, or two copies of a shard"
-	f.Seen = fmt.Sprintf("%s on %s", health.Count(len(masters), "master"), health.Count(len(on), "node"))
+	f.Seen = fmt.Sprintf("%s on %s", text.Count(len(masters), "master"), text.Count(len(on), "node"))
 	for _, node := range Crowded(g) {
 		f.Fail(fmt.Sprintf("%s has %d of the %d masters", node, on[node], len(masters)))
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Verdict returns the state for the failing checks. A cluster is down if any slot is unserved.
@@ -23,21 +24,21 @@ func (Topology) Verdict(g health.Group, failing []fleet.Check) (fleet.GroupState
 	if len(failing) > 0 {
 		return fleet.GroupDegraded, health.Contrast("every slot is served", health.Summary(failing)) + risks(g)
 	}
-	return fleet.GroupServing, fmt.Sprintf("%s serving with %s each.%s", health.Count(len(voters(g)), "shard"), health.Count(g.Spec.Copies()-1, "replica"), risks(g))
+	return fleet.GroupServing, fmt.Sprintf("%s serving with %s each.%s", text.Count(len(voters(g)), "shard"), text.Count(g.Spec.Copies()-1, "replica"), risks(g))
 }
 
 // risks describes the failures that the cluster would not survive, and shards with one copy left.
-func risks(g health.Group) (text string) {
+func risks(g health.Group) (message string) {
 	alone := slices.DeleteFunc(voters(g), func(s health.Shard) bool {
 		return len(s.Servers) == 1 || slices.ContainsFunc(s.Servers, func(i *health.Instance) bool { return InSync(s, i) })
 	})
 	if len(alone) > 0 {
-		text = " No replica is in sync in " + numbers(alone) + "."
+		message = " No replica is in sync in " + numbers(alone) + "."
 	}
 	if places := Indispensable(g); len(places) > 0 {
-		text += " It would not survive the loss of " + health.Either(places) + "."
+		message += " It would not survive the loss of " + text.Either(places) + "."
 	}
-	return text
+	return message
 }
 
 // numbers formats shards as "shard 1" or "shards 1 and 3".
@@ -49,7 +50,7 @@ func numbers(shards []health.Shard) string {
 	if len(out) == 1 {
 		return "shard " + out[0]
 	}
-	return "shards " + health.List(out)
+	return "shards " + text.List(out)
 }
 
 func isLoading(s health.Shard) bool {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Names of the Sentinel-specific checks.
@@ -63,7 +64,7 @@ func checkMaster(g health.Group, f *health.Finding) {
 		f.Fail("no server is master")
 	} else {
 		f.RelyOn(g.Master)
-		f.Seen = fmt.Sprintf("%s name %s", health.Count(len(health.Live(g.Sentinels)), "sentinel"), g.Master.Node)
+		f.Seen = fmt.Sprintf("%s name %s", text.Count(len(health.Live(g.Sentinels)), "sentinel"), g.Master.Node)
 	}
 	for _, i := range health.Live(g.Sentinels) {
 		f.RelyOn(i)
@@ -84,14 +85,14 @@ func orNone(names []string) string {
 	if len(names) == 0 {
 		return "nothing"
 	}
-	return health.List(names)
+	return text.List(names)
 }
 
 // checkPeers checks that every sentinel knows exactly its peers, by address and ID. A wrong or
 // extra entry counts as a voter that never votes (hazard S4).
 func checkPeers(g health.Group, f *health.Finding) {
 	f.Want = fmt.Sprintf("every sentinel knows exactly the %d others by address and ID", len(g.Sentinels)-1)
-	f.Seen = health.Count(len(health.Live(g.Sentinels)), "complete list")
+	f.Seen = text.Count(len(health.Live(g.Sentinels)), "complete list")
 	for _, i := range health.Live(g.Sentinels) {
 		f.RelyOn(i)
 		if id := i.Report.Sentinel.MyID; id != i.ID {
@@ -131,7 +132,7 @@ func comparePeers(g health.Group, f *health.Finding, i *health.Instance) {
 // or promote an unrelated server in its list (hazard S14).
 func checkReplicas(g health.Group, f *health.Finding) {
 	f.Want = "every sentinel lists exactly the group's replicas"
-	f.Seen = health.Count(len(health.Live(g.Sentinels)), "complete list")
+	f.Seen = text.Count(len(health.Live(g.Sentinels)), "complete list")
 	for _, i := range health.Live(g.Sentinels) {
 		f.RelyOn(i)
 		r := i.Report.Sentinel
@@ -176,14 +177,14 @@ func checkReach(g health.Group, f *health.Finding) {
 			}
 		}
 	}
-	f.Seen = health.Count(pairs, "pair") + " connected"
+	f.Seen = text.Count(pairs, "pair") + " connected"
 }
 
 // checkQuorum checks that each sentinel has the spec's quorum and can reach it.
 func checkQuorum(g health.Group, f *health.Finding) {
 	want := g.Spec.Sentinel.Quorum
 	f.Want = fmt.Sprintf("quorum %d, and CKQUORUM passes on every sentinel", want)
-	f.Seen = fmt.Sprintf("OK on %s", health.Count(len(health.Live(g.Sentinels)), "sentinel"))
+	f.Seen = fmt.Sprintf("OK on %s", text.Count(len(health.Live(g.Sentinels)), "sentinel"))
 	for _, i := range health.Live(g.Sentinels) {
 		f.RelyOn(i)
 		r := i.Report.Sentinel
@@ -203,7 +204,7 @@ func checkQuorum(g health.Group, f *health.Finding) {
 // on their number and placement (hazard S17).
 func checkMajority(g health.Group, f *health.Finding) {
 	q := g.Quorum
-	f.Want = fmt.Sprintf("at least %d of %s reachable", g.Quorum.Majority, health.Count(len(g.Sentinels), "sentinel"))
+	f.Want = fmt.Sprintf("at least %d of %s reachable", g.Quorum.Majority, text.Count(len(g.Sentinels), "sentinel"))
 	f.RelyOn(health.Live(g.Sentinels)...)
 	seen := fmt.Sprintf("%d of %d reachable", q.Reachable, len(g.Sentinels))
 	if notes := placement(g); len(notes) > 0 {
@@ -221,7 +222,7 @@ func placement(g health.Group) []string {
 	n := len(g.Sentinels)
 	switch {
 	case n < 3:
-		notes = append(notes, health.Count(n, "sentinel")+" cannot keep a majority if one fails; use 3")
+		notes = append(notes, text.Count(n, "sentinel")+" cannot keep a majority if one fails; use 3")
 	case n%2 == 0:
 		notes = append(notes, fmt.Sprintf("%d sentinels tolerate no more failures than %d", n, n-1))
 	}
@@ -254,9 +255,9 @@ func checkPromotable(g health.Group, f *health.Finding) {
 			without = append(without, i.Node)
 		}
 	}
-	f.Seen = fmt.Sprintf("%d of %s see a promotable replica", sees, health.Count(len(g.Sentinels), "sentinel"))
+	f.Seen = fmt.Sprintf("%d of %s see a promotable replica", sees, text.Count(len(g.Sentinels), "sentinel"))
 	if sees < g.Quorum.Majority {
-		f.Fail(fmt.Sprintf("only %d of %s see a promotable replica", sees, health.Count(len(g.Sentinels), "sentinel")) + noneAt(without))
+		f.Fail(fmt.Sprintf("only %d of %s see a promotable replica", sees, text.Count(len(g.Sentinels), "sentinel")) + noneAt(without))
 	}
 }
 
@@ -264,7 +265,7 @@ func noneAt(nodes []string) string {
 	if len(nodes) == 0 {
 		return ""
 	}
-	return "; none is seen from " + health.List(nodes)
+	return "; none is seen from " + text.List(nodes)
 }
 
 // checkFailover checks that no failover is running. The leader continues until every replica is
@@ -272,7 +273,7 @@ func noneAt(nodes []string) string {
 // S22). Nothing should be stopped or rebooted until this check passes.
 func checkFailover(g health.Group, f *health.Finding) {
 	f.Want = "no failover in progress; wait for it to complete before restarting anything"
-	f.Seen = "none in progress on " + health.Count(len(health.Live(g.Sentinels)), "sentinel")
+	f.Seen = "none in progress on " + text.Count(len(health.Live(g.Sentinels)), "sentinel")
 	for _, i := range health.Live(g.Sentinels) {
 		f.RelyOn(i)
 		if health.Flagged(i.Report.Sentinel.MasterFlags, "failover_in_progress") {

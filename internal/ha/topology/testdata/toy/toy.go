@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/fence"
 	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/topology/replication"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Topology implements a group of independent masters.
@@ -39,7 +40,7 @@ func (Topology) Return(c fence.Case) fence.Decision {
 func (Topology) Checks(common []health.Check) []health.Check {
 	hold := slices.DeleteFunc(slices.Clone(common), func(c health.Check) bool { return c.Name != "reports" && c.Name != "instances" })
 	return append(hold, health.Check{Name: "shards", Needs: fleet.KindRedis, Run: func(g health.Group, f *health.Finding) {
-		f.Want, f.Seen = "each server a master", health.Count(len(g.Servers), "master")
+		f.Want, f.Seen = "each server a master", text.Count(len(g.Servers), "master")
 		for _, s := range health.Live(g.Servers) {
 			f.RelyOn(s)
 			if s.Report.Redis.Role != fleet.RoleMaster {
@@ -56,5 +57,5 @@ func (Topology) Verdict(g health.Group, checks []fleet.Check) (fleet.GroupState,
 			return fleet.GroupDegraded, c.Seen + "."
 		}
 	}
-	return fleet.GroupServing, health.Count(len(g.Servers), "shard") + " served."
+	return fleet.GroupServing, text.Count(len(g.Servers), "shard") + " served."
 }
