@@ -43,7 +43,7 @@ func newAffected(t *testing.T, topology fleet.Topology) *affected {
 // advance takes the steps of all operations until they wait, or one starts to move a master.
 func (f *affected) advance() (moves bool) {
 	o := operation.Options{ID: f.id, Job: func(fleet.Operation) (*operation.Done, bool) { return nil, f.busy }}
-	o.Known = func(id string) time.Duration { return f.W.Now.Sub(f.W.Requests[id].At) }
+	o.Known = func(id string) time.Duration { return f.W.Now.Sub(f.W.Operations[id].At) }
 	o.Compared = func(copies.Request) *copies.Result {
 		if len(f.compared) == 0 {
 			return nil
@@ -163,12 +163,12 @@ func TestComparisonDoesNotCountAsTimeInTheQueue(t *testing.T) {
 	f.advance()
 	f.wait(5 * time.Minute)
 	f.last.Ended, f.busy = f.W.Now, true
-	if f.advance() || f.W.Requests[id].Refused {
-		t.Fatalf("behind the switchover of another group: %+v", f.W.Requests[id])
+	if f.advance() || f.W.Operations[id].Refused {
+		t.Fatalf("behind the switchover of another group: %+v", f.W.Operations[id])
 	}
 	f.wait(2 * time.Minute)
-	if f.advance(); !strings.Contains(f.W.Requests[id].Outcome, "in the queue") {
-		t.Errorf("after a long wait: %+v", f.W.Requests[id])
+	if f.advance(); !strings.Contains(f.W.Operations[id].Outcome, "in the queue") {
+		t.Errorf("after a long wait: %+v", f.W.Operations[id])
 	}
 }
 
