@@ -98,3 +98,23 @@ func command(t *testing.T, dir string, env []string, argv ...string) string {
 	}
 	return string(out)
 }
+
+func TestUpgradeFromBefore060IsRefused(t *testing.T) {
+	t.Parallel()
+	for installed, refused := range map[string]bool{
+		"0.1~git20261228000000.9999.9ca68cbf": true, "0.4.0+git20270105000000.2800.95632d2c": true, "0.5.0": true,
+		"0.5.0+git20270107000000.3100.750db84f": false, "0.6.0": false, "0.10.0": false, "1.0.0": false,
+	} {
+		bin := t.TempDir()
+		errtest.Must(t, os.WriteFile(bin+"/version", []byte("echo redfleet "+installed+" go1.26"), 0o600))
+		errtest.Must(t, os.Symlink("/bin/sh", bin+"/redfleet")) // "redfleet version" runs that file
+		for manager, args := range map[string][]string{"dpkg": {"upgrade", installed + "-1"}, "rpm": {"2"}} {
+			script := exec.CommandContext(t.Context(), errtest.Value(filepath.Abs("scripts/preinst")), args...)
+			script.Dir, script.Env = bin, []string{"PATH=" + bin + ":" + os.Getenv("PATH")}
+			out, err := script.CombinedOutput()
+			if named := strings.Contains(string(out), "has version "+installed); named != refused || (err != nil) != refused {
+				t.Errorf("%s, %s: got %v: %s", manager, installed, err, out)
+			}
+		}
+	}
+}

@@ -8,12 +8,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
-// releasedChart packages the chart of a commit, and returns its path.
-func releasedChart(t *testing.T, commit string) string {
+// releasedChart packages the chart of the last release, and returns its path.
+func releasedChart(t *testing.T) string {
 	t.Helper()
+	const commit = prebuilt.LastRelease
 	path := t.TempDir() + "/chart.tgz"
 	git := exec.CommandContext(t.Context(), "git", "-C", "../..", "archive", "--output", path, commit+":kubernetes", "chart")
 	if out, err := git.CombinedOutput(); err != nil {
@@ -22,8 +24,8 @@ func releasedChart(t *testing.T, commit string) string {
 	return path
 }
 
-// Helm 4 applies on the server, and removes only fields that the chart has set. The API server must accept each old
-// chart in place of the current one. The operator's pods are kept from starting, because the old images are not built.
+// The API server must accept the last release's chart in place of the current one. The operator's pods are kept from
+// starting, because the release's image is not built.
 func TestChartRollback(t *testing.T) {
 	helm := func(command string) {
 		t.Helper()
@@ -37,15 +39,7 @@ func TestChartRollback(t *testing.T) {
 			helm("upgrade --install redfleet " + chart + " --skip-crds --set=nodeSelector.absent=label,image=" + image)
 		}
 	}
-	expect := func(strategy string) {
-		t.Helper()
-		if got := kubectl(t, "--namespace=redfleet get deployment/redfleet --output=jsonpath={.spec.strategy.type}"); got != strategy {
-			t.Errorf("the strategy is %s, want %s", got, strategy)
-		}
-	}
-	const current = "../../kubernetes/chart"
-	chart030, chart040 := releasedChart(t, "a07ad70f"), releasedChart(t, "202a2934")
-	chart050 := releasedChart(t, "95632d2c")
+	released := releasedChart(t)
 	t.Cleanup(func() {
 		install()
 		errtest.Must(t, installChart(image))
@@ -53,20 +47,6 @@ func TestChartRollback(t *testing.T) {
 	// The leader needs its permissions to release the Lease.
 	kubectl(t, "--namespace=redfleet delete deployment/redfleet --cascade=foreground")
 
-	for _, history := range [][]string{{chart030, current}, {chart030, chart040, chart050, current}} {
-		install(history...)
-		helm("rollback redfleet 1")
-		expect("Recreate")
-	}
-	install(chart040, current, chart030, current)
+	install(released, "../../kubernetes/chart")
 	helm("rollback redfleet 1")
-	expect("RollingUpdate")
-
-	// The chart of 0.4.0 needs the changelog's command first.
-	install(chart030, chart040)
-	kubectl(t, "--namespace=redfleet delete deployment redfleet")
-	helm("rollback redfleet 1")
-	expect("Recreate")
-	helm("upgrade redfleet " + current)
-	expect("RollingUpdate")
 }

@@ -150,24 +150,3 @@ func TestZones(t *testing.T) {
 		t.Errorf("the members' pods changed from %s to %s", members, now)
 	}
 }
-
-// The agents of 0.5.0 outlast an operator upgrade. They know nothing of zones, and cannot read a spec that uses them.
-func TestZonesWithOldMembers(t *testing.T) {
-	upgrade := undo(t, func() { errtest.Must(t, installChart(image)) })
-	g, old := newGroup(t), loadImageWithAgentOf(t, "95632d2c")
-	errtest.Must(t, installChart(old))
-	g.awaitOutput(old+" "+old, "--namespace=redfleet get pods --output=jsonpath={.items[*].spec.containers[0].image}")
-	const base = redis8 + ", requireSeparateNodes: true"
-	errtest.Must(t, g.apply(base))
-	g.awaitSettled(3)
-	members, home := g.kubectl(memberUIDs), otherMember(g.master())
-	upgrade()
-	errtest.Must(t, g.apply(fmt.Sprintf("%s, preferredMaster: {zone: %s, returnAfter: %s}, announceZone: true",
-		base, zoneOf(g.nodeOf(home)), returnAfter)))
-	g.awaitMessage("SpecWarnings", "too old to read this spec")
-	g.awaitMaster(home)
-	g.awaitSettled(3)
-	if now := g.kubectl(memberUIDs); now != members {
-		t.Errorf("the members' pods changed from %s to %s", members, now)
-	}
-}

@@ -150,8 +150,9 @@ type State struct {
 	Control *Control
 	// Leader is the coordinator that holds the lease: empty if none, nil if unknown.
 	Leader *string
-	// OldLeader is set if the leader is known to have a lower Protocol.
-	OldLeader bool
+	// OldLeader is set if the leader is known to have a lower Protocol, and UnsupportedLeader if that is below
+	// OldestProtocol.
+	OldLeader, UnsupportedLeader bool
 	// Highest is the highest committed epoch that the reader has seen, or 0 if unknown. It exceeds
 	// Control's epoch after Consul is restored from an older snapshot.
 	Highest uint64

@@ -1,9 +1,18 @@
 package fleet
 
+import (
+	"maps"
+	"regexp"
+	"slices"
+)
+
 // Protocol numbers what the daemons of this version understand. Agents and proxies report it, and the leader publishes
 // it in the flags of its lease. It is also the newest spec format. Raise it once in a release that adds a setting which
 // an older daemon would ignore.
 const Protocol = 7
+
+// OldestProtocol is that of 0.6.0, the oldest release that this version can run beside.
+const OldestProtocol = 6
 
 // AgentSetting returns the first key of g that an agent below protocol 7 would ignore, or "".
 func (g GroupSpec) AgentSetting() string {
@@ -25,4 +34,27 @@ func (g GroupSpec) WhyTooOld(r Report) string {
 		return ""
 	}
 	return "the group has " + key + ", and the agent on " + r.Node + " runs an older version: upgrade it first"
+}
+
+// before060 matches the versions of releases before 0.6.0. A build after a release has that release's number and a
+// suffix, so one of 0.6.0 can be named 0.5.0+git….
+var before060 = regexp.MustCompile(`^(0\.[0-4][.~]|0\.5\.0$)`)
+
+// UnsupportedDaemons names the running daemons of releases before 0.6.0, which this version cannot run beside. It needs
+// the whole fleet's records, because a leader of 0.6.0 leaves the agents' versions out of a group's.
+func (st State) UnsupportedDaemons() (names []string) {
+	if st.UnsupportedLeader {
+		names = append(names, "coordinator "+*st.Leader)
+	}
+	for _, node := range slices.Sorted(maps.Keys(st.Reports)) {
+		if r := st.Reports[node]; r.Alive && r.Problem == "" && r.Report.Protocol == 0 && r.Report.Version == "" {
+			names = append(names, "the agent on "+node)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(st.Proxies)) {
+		if r := st.Proxies[name]; r.Alive && r.Report.Protocol == 0 && before060.MatchString(r.Report.Version) {
+			names = append(names, "proxy "+name)
+		}
+	}
+	return names
 }

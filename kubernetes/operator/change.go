@@ -30,6 +30,11 @@ func (p *pass) changeGroup(ctx context.Context) error {
 		own := slices.DeleteFunc(assess.Group(p.state, p.g.Name).Warnings, func(w string) bool { return slices.Contains(zones, w) })
 		p.warnings = slices.Concat(p.warnings, p.fleet.warnings, own)
 	}()
+	if older := p.state.UnsupportedDaemons(); len(older) > 0 {
+		return fmt.Errorf("not changing the group, because these daemons are older than 0.6.0: %s; go back to the "+
+			"operator of 0.6.0, and restart the members with the annotation %s",
+			strings.Join(older, ", "), v1alpha1.RestartAnnotation)
+	}
 	if err := p.checkLimit(ctx); err != nil {
 		return err
 	}

@@ -56,9 +56,11 @@ func TestRefusalsOfOldPodsAreRecognized(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			state := assesstest.Healthy(fleet.Sentinel, 3)
 			g := state.Spec.Spec.Groups[0]
-			g.Durability = fleet.Synchronous
+			g.Durability, g.OnIsolation = fleet.Synchronous, "continue"
 			for node, r := range state.Reports {
-				r.Report.KnowsTLS, r.Report.KnowsSynchronous = true, tc.newAgent
+				if tc.newAgent {
+					r.Report.Protocol = fleet.Protocol
+				}
 				r.Report.Engines = []fleet.EngineReport{{Name: "redis", Version: tc.version}}
 				state.Reports[node] = r
 			}

@@ -70,7 +70,7 @@ func (l *leaseLock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord
 // isLost probes the holder, and reports whether its answers and its renewals have stopped together.
 func (l *leaseLock) isLost(ctx context.Context, holder string, renewal []byte) bool {
 	_, ip, _ := strings.Cut(holder, "@")
-	if ip == "" { // as in earlier releases, which do not expect to be replaced early
+	if ip == "" { // the holder does not know its address
 		return false
 	}
 	if !bytes.Equal(renewal, l.seen) {

@@ -39,7 +39,7 @@ func (g group) separateCopies(pod *corev1.PodSpec, member string) {
 	}
 	copies := &metav1.LabelSelector{MatchLabels: g.labels(componentMember),
 		MatchExpressions: []metav1.LabelSelectorRequirement{{Key: labelMember, Operator: metav1.LabelSelectorOpIn, Values: others}}}
-	// The term for nodes is repeated to outweigh the pods of 0.5.0, each of which repels all members with fullWeight.
+	// The term for nodes is repeated so that a separate node outweighs a separate zone.
 	avoid(pod, fullWeight, copies, corev1.LabelHostname, corev1.LabelHostname, corev1.LabelHostname, corev1.LabelTopologyZone)
 }
 

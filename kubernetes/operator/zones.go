@@ -83,21 +83,7 @@ func (p *pass) zoneWarnings(ctx context.Context) (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("the label %s is missing on %s, so the pods there are in no zone; add it",
 			corev1.LabelTopologyZone, text.List(slices.Compact(unlabelled))))
 	}
-	return append(warnings, p.g.olderMemberWarnings(p.state)...)
-}
-
-// olderMemberWarnings names the members whose redfleet cannot read a spec with zone settings, and so cannot run the
-// plugin's commands. Their agents do not read the spec.
-func (g group) olderMemberWarnings(state fleet.State) []string {
-	older := slices.DeleteFunc(g.wantedMembers(state), func(member string) bool {
-		r := state.Reports[member]
-		return !r.Alive || r.Report.KnowsFaultResponses // it came with the same spec format
-	})
-	if len(older) == 0 || g.Spec.PreferredMaster == nil && !g.Spec.AnnounceZone {
-		return nil
-	}
-	return []string{fmt.Sprintf("kubectl redfleet does not work in %s, whose redfleet is too old to read this spec; "+
-		"to upgrade the members, set the annotation %s", text.List(older), v1alpha1.RestartAnnotation)}
+	return warnings
 }
 
 func (g group) usesZones() bool {

@@ -62,18 +62,6 @@ func TestZoneSettingsLeaveTheMembersUnchanged(t *testing.T) {
 	}
 }
 
-func TestOlderMembersAreReported(t *testing.T) {
-	state := fleet.State{Reports: map[string]fleet.ReportRecord{
-		"shop-0": {Alive: true}, "shop-1": {Alive: true, Report: fleet.Report{KnowsFaultResponses: true}}}}
-	if got := parse(t, "preferLocalReads: true").olderMemberWarnings(state); got != nil {
-		t.Errorf("with a spec that they can read: got %q", got)
-	}
-	got := parse(t, "preferredMaster: {zone: a}").olderMemberWarnings(state)
-	if len(got) != 1 || !strings.Contains(got[0], "in shop-0, whose") {
-		t.Errorf("got %q", got)
-	}
-}
-
 func TestCordonChoosesThePreferredMember(t *testing.T) {
 	a := fleet.Assessment{Master: &fleet.MasterStatus{Node: "a"},
 		Replicas: []fleet.ReplicaStatus{{Node: "b", Link: "up"}, {Node: "c", Link: "up"}, {Node: "d", Link: "up"}}}

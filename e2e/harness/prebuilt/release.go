@@ -6,16 +6,19 @@ import (
 	"testing"
 )
 
-// Release returns the path of a commit's binary. Unless `make old-binaries` has cached it, it builds it at low priority,
+// LastRelease is the commit of 0.6.0.
+const LastRelease = "750db84f"
+
+// Release returns the path of its binary. Unless `make old-binaries` has cached it, it builds it at low priority,
 // because other tests may need the CPU meanwhile.
-func Release(t *testing.T, commit string) string {
+func Release(t *testing.T) string {
 	t.Helper()
 	const script = `exec nice -n 19 "$(git rev-parse --show-toplevel)/.ci/old-binary" "$1"`
-	build := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", commit)
+	build := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", LastRelease)
 	build.Stderr = t.Output()
 	path, err := build.Output()
 	if err != nil {
-		t.Fatalf("cannot build commit %s: %v", commit, err)
+		t.Fatalf("cannot build commit %s: %v", LastRelease, err)
 	}
 	return strings.TrimSpace(string(path))
 }

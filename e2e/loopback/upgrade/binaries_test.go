@@ -11,16 +11,6 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
-// The commits of the releases that the current tree must stay compatible with.
-const (
-	release010 = "01d2c8b"
-	release020 = "9ca68cbf"
-	release030 = "a07ad70f"
-	release040 = "202a2934"
-	release050 = "95632d2c"
-	release060 = "750db84f"
-)
-
 // program is one version's redfleet binary.
 type program struct {
 	name string
@@ -30,10 +20,10 @@ type program struct {
 // String returns the name used in test output.
 func (p program) String() string { return p.name }
 
-// build returns the binaries of a release and of the current tree. The former is cached.
-func build(t *testing.T, commit string) (released, present program) {
+// build returns the binaries of the last release and of the current tree. The former is cached.
+func build(t *testing.T) (released, present program) {
 	t.Helper()
-	released = program{"the released redfleet", prebuilt.Release(t, commit)}
+	released = program{"the released redfleet", prebuilt.Release(t)}
 	present = program{"the present redfleet", filepath.Join(t.TempDir(), "present")}
 	errtest.Must(t, prebuilt.Install(present.path))
 	return released, present

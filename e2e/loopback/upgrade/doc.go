@@ -1,4 +1,4 @@
-// Package upgrade tests that fleets created by versions 0.1.0 to 0.6.0 can be upgraded node by
-// node, keeping their data, records and files, without affecting clients or scripts. It runs the
-// released and the current binary on loopback.
+// Package upgrade tests that a fleet of the last release can be upgraded node by node, and taken back, without
+// affecting its data, clients or scripts. It runs the released and the current binary on loopback. Package e2e/stored
+// opens what earlier releases stored.
 package upgrade

@@ -221,3 +221,9 @@ func (s *site) close() {
 		s.t.Error(err)
 	}
 }
+
+func (s *site) tokenFile(name string) string { return s.file("acl", "tokens", name+".token") }
+
+func (s *site) read(name string) string {
+	return fleettest.ReadFile(s.t, s.file(name))
+}

@@ -3,7 +3,6 @@
 package upgrade
 
 import (
-	"net"
 	"testing"
 	"time"
 
@@ -20,9 +19,8 @@ const password = "written-down-in-a-file"
 // writer writes new keys to a group.
 type writer struct {
 	*writetest.Writer
-	s                   *site
-	group, port, prefix string
-	client              *goredis.Client
+	prefix string
+	client *goredis.Client
 }
 
 // start returns after the first acknowledged write.
@@ -40,40 +38,6 @@ func lostWrites(t *testing.T, c *goredis.Client, writes writetest.Writes) writet
 	lost, err := writes.Missing(t.Context(), c)
 	errtest.Must(t, err)
 	return lost
-}
-
-// startWriter writes to address or, if it is empty, to the master that the sentinels name.
-func (s *site) startWriter(group, port, address string) *writer {
-	s.t.Helper()
-	var sentinels []string
-	for i := 1; i <= nodes; i++ {
-		sentinels = append(sentinels, net.JoinHostPort(s.host(i), "26379"))
-	}
-	w := &writer{s: s, group: group, port: port, prefix: group}
-	if address != "" {
-		w.client = goredis.NewClient(&goredis.Options{Addr: address, Password: password, MaxRetries: -1})
-	} else {
-		w.client = goredis.NewFailoverClient(&goredis.FailoverOptions{
-			MasterName: group, SentinelAddrs: sentinels, SentinelPassword: password, Password: password,
-			DialTimeout: time.Second, ReadTimeout: time.Second, MaxRetries: -1,
-		})
-	}
-	return w.start(s.t, writetest.Replicated(w.client, nodes-1, 200*time.Millisecond))
-}
-
-// checkNothingLost checks that every server has every key.
-func (w *writer) checkNothingLost(t *testing.T, when string) {
-	t.Helper()
-	keys := w.Acknowledged()
-	for i := 1; i <= nodes; i++ {
-		c := goredis.NewClient(&goredis.Options{Addr: net.JoinHostPort(w.s.host(i), w.port), Password: password, ReadTimeout: replyTimeout})
-		lost := lostWrites(t, c, keys)
-		_ = c.Close()
-		if len(lost) > 0 {
-			t.Errorf("%s: n%d lacks %d of the %d keys of group %s that every server had: %v …",
-				when, i, len(lost), len(keys), w.group, lost[:min(3, len(lost))])
-		}
-	}
 }
 
 // eventually waits until missing returns "".

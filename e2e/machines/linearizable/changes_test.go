@@ -15,6 +15,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
@@ -22,8 +23,6 @@ import (
 const (
 	upgradeEngine, upgradeWithoutMaster = "upgrade-engine", "upgrade-without-master"
 	upgradePackage, replaceMember       = "upgrade-package", "replace-member"
-	// previousRelease is the commit of 0.5.0.
-	previousRelease = "95632d2c"
 	// operationLimit has a wide margin for a busy host.
 	operationLimit = 4 * time.Minute
 )
@@ -165,7 +164,7 @@ func previousPackage(ctx context.Context, t testing.TB) string {
 	}
 	dir := t.TempDir()
 	runOnHost(ctx, t, `git clone --shared ../../.. "$1"; cd "$1"; git checkout "$2"; make deb; mv dist/*.deb old.deb`,
-		dir, previousRelease)
+		dir, prebuilt.LastRelease)
 	return filepath.Join(dir, "old.deb")
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 )
 
 // TestUpgradeWhileAClientWrites checks that a node-by-node package upgrade replaces the daemons
@@ -22,13 +23,11 @@ func TestUpgradeWhileAClientWrites(t *testing.T) {
 	upgradeTo(ctx, t, nextPackage(ctx, t, t.TempDir(), "022"))
 }
 
-// TestUpgradeFrom010 checks the upgrade from 0.1.0. agent.toml has changed both in the
-// package and on the node, whose copy is kept.
-func TestUpgradeFrom010(t *testing.T) {
-	const release = "01d2c8b"
+// TestUpgradeFromTheRelease checks the upgrade from the last release's package. The nodes keep their settings files.
+func TestUpgradeFromTheRelease(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	newer := machinetest.Package(ctx, t)
-	t.Setenv(machinetest.PackageVariable, packageOf(ctx, t, t.TempDir(), "022", nil, "checkout", "--quiet", release))
+	t.Setenv(machinetest.PackageVariable, packageOf(ctx, t, t.TempDir(), "022", nil, "checkout", "--quiet", prebuilt.LastRelease))
 	upgradeTo(ctx, t, newer, "--force-confold")
 }
 

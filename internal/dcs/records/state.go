@@ -117,6 +117,7 @@ func (ca *Cache) StateOf(name string, entries []consul.Entry, now time.Time) fle
 				leader = string(e.Value)
 			}
 			state.Leader, state.OldLeader = &leader, isOlderLeader(e, fleet.Protocol)
+			state.UnsupportedLeader = isOlderLeader(e, fleet.OldestProtocol)
 		case strings.HasPrefix(e.Key, keys.Groups()):
 			if g, err := ca.groups.read(e); err == nil {
 				state.Groups[g.Name] = g

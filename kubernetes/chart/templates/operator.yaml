@@ -21,8 +21,6 @@ kind: Deployment
 metadata: {name: redfleet}
 spec:
   replicas: {{ .Values.replicas | default 2 }}
-  # These are the defaults. Helm 4 must own them to remove them in a rollback to a chart with the strategy Recreate.
-  strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 25%, maxUnavailable: 25%}}
   selector:
     matchLabels: {app.kubernetes.io/name: redfleet-operator}
   template:

@@ -109,9 +109,7 @@ func (i invocation) collectReport(ctx context.Context, s streams, c commandLine)
 			return i.addMemberReport(ctx, quiet, r, pods, c)
 		})
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitUsage {
-		if why := r.Missing[len(r.Missing)-1].Why; !strings.Contains(why, "unknown command") { // as before release 0.5.0
-			return nil, usageError(why)
-		}
+		return nil, usageError(r.Missing[len(r.Missing)-1].Why)
 	}
 	_ = part("the Kubernetes events", "ask for the permission to list events", func(ctx context.Context, s streams) error {
 		return i.addEvents(ctx, s, r)
