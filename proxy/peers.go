@@ -34,9 +34,9 @@ func (p *proxy) report() fleet.ProxyReport {
 		Started: p.started.UTC().Truncate(time.Millisecond), Machine: p.hostname, Endpoints: p.addresses(),
 		Local: p.Config.Local, Virtual: p.Config.VirtualAddress, Balancer: p.balancer(), Groups: []fleet.ProxyGroup{}}
 	r.Protocol, r.Only, r.OptionalClientCerts = fleet.Protocol, p.Config.Groups, p.Config.OptionalClientCerts
-	r.KnowsDefaultUser, r.KnowsSamples, r.KnowsCutover, r.Zone = true, true, true, p.zone()
+	r.Zone = p.zone()
 	r.Keyless = len(p.Config.Groups) == 0 && p.keyOrigins("") == nil
-	r.DeletedBinary, r.KnowsSynchronous = systemd.RunsDeletedBinary(os.Getpid()), true
+	r.DeletedBinary = systemd.RunsDeletedBinary(os.Getpid())
 	if virtual, err := netip.ParseAddr(r.Virtual); err == nil {
 		r.HoldsVirtual = new(netport.Assigned(virtual))
 	}
