@@ -33,17 +33,14 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 		Format: fleet.Format, Node: a.cfg.Node, Agent: a.node.Agent, Boot: a.boot, MachineID: a.outside.MachineID,
 		Address: a.cfg.Address, Hostname: a.cfg.AnnounceHostname, HTTP: a.cfg.HTTP, FleetID: a.node.FleetID, Epoch: a.node.Epoch,
 		Problem: a.problem.text, Code: a.problem.code, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority,
-		KnowsTLS: true, KnowsLostAfter: true, KnowsSocket: true, Version: a.version, Protocol: fleet.Protocol,
+		Version: a.version, Protocol: fleet.Protocol,
 	}
-	r.KnowsSentinelAccess, r.KnowsCutover = true, true
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
 	r.Keys, r.OwnKey = a.key.Origins(), a.key.Node() != ""
-	r.KnowsModules = true
 	a.engines.AddTo(&r)
-	r.DeletedBinary, r.KnowsSecureSite = a.binaries.Units(), true
-	r.KnowsStats, r.HTTPSIssuer = true, a.monitoring.HTTPSIssuer()
-	r.KnowsSynchronous, r.KnowsFaultResponses = true, true
-	r.KnowsSpareChecks, r.SpareChecks = true, a.spareResults
+	r.DeletedBinary = a.binaries.Units()
+	r.HTTPSIssuer = a.monitoring.HTTPSIssuer()
+	r.SpareChecks = a.spareResults
 	assigned := map[fleet.InstanceID]bool{}
 	if a.goal != nil {
 		r.Newer = a.secrets.Newer(a.goal)
@@ -54,8 +51,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, plan converge.Ou
 	}
 	a.notify.Status(report.StatusLine(r, len(assigned)))
 	r.Instances = append(r.Instances, report.Leftovers(a.cfg.DataDir, a.cfg.Address, assigned)...)
-	r.Foreign, r.KnowsSecureAdoption = a.unmanaged.NotAdopted(a.goal), true
-	r.KnowsDefaultUser = true
+	r.Foreign = a.unmanaged.NotAdopted(a.goal)
 	a.monitoring.Update(a.goal, seen)
 	a.probes.Update(a.goal, seen)
 	a.pub.Offer(a.recovery())

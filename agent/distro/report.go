@@ -32,7 +32,6 @@ func Reported(found []fleet.Unmanaged, goal *fleet.Goal) (out []fleet.Unmanaged)
 			continue
 		}
 		if len(u.Users) > 0 || u.TLS != nil {
-			u.Refused = append([]string{fleet.NeedsNewerAdoption}, u.Refused...)
 			text, _ := json.Marshal([]any{u.Users, u.TLS}) // every field can be encoded
 			if bytes += len(text); bytes > maxSecuredBytes {
 				u.Users, u.TLS = nil, nil

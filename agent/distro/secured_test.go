@@ -95,8 +95,8 @@ func TestSurveySecured(t *testing.T) {
 		t.Errorf("found %+v", found)
 	}
 	reported := Reported(found, nil)
-	if !slices.Contains(reported[0].Refused, fleet.NeedsNewerAdoption) || len(reported[0].Refusals()) > 0 {
-		t.Errorf("an older release would see the refusals %q", reported[0].Refused)
+	if len(reported[0].Refused) > 0 {
+		t.Errorf("the server is refused: %q", reported[0].Refused)
 	}
 	text, _ := json.Marshal(reported)
 	for _, hidden := range []string{"-secret", admin[1:], secret.Hash("app-secret")[1:], "PRIVATE KEY"} {

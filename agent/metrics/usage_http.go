@@ -66,9 +66,6 @@ func FetchUsage(ctx context.Context, agent fleet.Report, group string) ([]stats.
 
 // FetchUsageVia is like Fetch, but connects with via unless that is nil.
 func FetchUsageVia(ctx context.Context, via redis.Dialer, agent fleet.Report, group string) ([]stats.Reading, error) {
-	if !agent.KnowsStats {
-		return nil, errors.New("the agent is too old to keep statistics; upgrade redfleet on this node")
-	}
 	host, _, _ := net.SplitHostPort(agent.HTTPAddress())
 	var readings []stats.Reading
 	err := fetchFrom(ctx, via, agent, UsagePath, url.Values{"group": {group}}, &readings)

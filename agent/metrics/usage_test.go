@@ -172,7 +172,7 @@ func TestFetch(t *testing.T) {
 	serve := func(h http.Handler) fleet.Report {
 		server := httptest.NewServer(h)
 		t.Cleanup(server.Close)
-		return fleet.Report{KnowsStats: true, Address: "127.0.0.1", HTTP: strings.Replace(server.Listener.Addr().String(), "127.0.0.1", "0.0.0.0", 1)}
+		return fleet.Report{Address: "127.0.0.1", HTTP: strings.Replace(server.Listener.Addr().String(), "127.0.0.1", "0.0.0.0", 1)}
 	}
 	agent := serve(p.Handler(func() time.Time { return p.now }, func(context.Context, fleet.Addr) ([]stats.SlowEntry, error) {
 		return []stats.SlowEntry{{Command: "KEYS"}}, nil
@@ -190,7 +190,7 @@ func TestFetch(t *testing.T) {
 		}
 	}
 
-	local := fleet.Report{KnowsStats: true, Address: "n2.invalid", HTTP: strings.Replace(agent.HTTP, "0.0.0.0", "127.0.0.1", 1)}
+	local := fleet.Report{Address: "n2.invalid", HTTP: strings.Replace(agent.HTTP, "0.0.0.0", "127.0.0.1", 1)}
 	if _, err := FetchUsage(t.Context(), local, ""); err == nil || !strings.Contains(err.Error(), "only on loopback") {
 		t.Errorf("another node's agent on loopback: %v", err)
 	}
@@ -203,10 +203,8 @@ func TestFetch(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	stuck := serve(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { cancel(); <-r.Context().Done() }))
-	for want, agent := range map[string]fleet.Report{"too old": {HTTP: agent.HTTP}, "status 404": serve(http.NotFoundHandler())} {
-		if _, err := FetchUsage(t.Context(), agent, ""); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("want %q, got %v", want, err)
-		}
+	if _, err := FetchUsage(t.Context(), serve(http.NotFoundHandler()), ""); err == nil || !strings.Contains(err.Error(), "status 404") {
+		t.Errorf("an agent without the route: %v", err)
 	}
 	if _, err := FetchUsage(ctx, stuck, ""); err == nil || !strings.Contains(err.Error(), "no response") {
 		t.Errorf("a stuck agent: %v", err)
