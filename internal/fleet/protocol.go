@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"encoding/json"
 	"maps"
 	"regexp"
 	"slices"
@@ -57,4 +58,34 @@ func (st State) UnsupportedDaemons() (names []string) {
 		}
 	}
 	return names
+}
+
+// The programs of 0.6.0 take a daemon whose report lacks these flags for an older one, and refuse to give it the
+// corresponding features. This version only writes them.
+const (
+	agentFlags = `"knows_tls":true,"knows_secure_site":true,"knows_lost_after":true,"knows_synchronous":true,` +
+		`"knows_stats":true,"knows_modules":true,"knows_socket":true,"knows_spare_checks":true,` +
+		`"knows_secure_adoption":true,"knows_default_user":true,"knows_sentinel_access":true,` +
+		`"knows_fault_responses":true,"knows_cutover":true`
+	proxyFlags = `"knows_default_user":true,"knows_synchronous":true,"knows_samples":true,"knows_cutover":true`
+)
+
+// MarshalJSON adds the flags that 0.6.0 reads.
+func (r Report) MarshalJSON() ([]byte, error) {
+	type plain Report
+	return marshalWithFlags(plain(r), agentFlags)
+}
+
+// MarshalJSON adds the flags that 0.6.0 reads.
+func (r ProxyReport) MarshalJSON() ([]byte, error) {
+	type plain ProxyReport
+	return marshalWithFlags(plain(r), proxyFlags)
+}
+
+func marshalWithFlags(report any, flags string) ([]byte, error) {
+	object, err := json.Marshal(report)
+	if err != nil {
+		return nil, err
+	}
+	return append(object[:len(object)-1], ","+flags+"}"...), nil
 }

@@ -1,8 +1,12 @@
 package fleet
 
 import (
+	"encoding/json"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
 func TestUnsupportedDaemons(t *testing.T) {
@@ -25,5 +29,30 @@ func TestUnsupportedDaemons(t *testing.T) {
 	want := []string{"coordinator c1", "the agent on old", "proxy a", "proxy b"}
 	if got := state.UnsupportedDaemons(); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// TestReportsHaveTheFlagsOf060 lists the JSON names of that release's Report and ProxyReport.
+func TestReportsHaveTheFlagsOf060(t *testing.T) {
+	t.Parallel()
+	const agent = "tls secure_site lost_after synchronous stats modules socket spare_checks secure_adoption default_user " +
+		"sentinel_access fault_responses cutover"
+	for name, tc := range map[string]struct {
+		report any
+		flags  string
+	}{
+		"agent":                 {Report{Format: Format}, agent},
+		"agent in a group view": {NodeView{Report: &Report{Format: Format}}.Report, agent},
+		"proxy":                 {ProxyReport{Format: Format}, "default_user synchronous samples cutover"},
+	} {
+		value, err := json.Marshal(tc.report)
+		errtest.Must(t, err)
+		var stored map[string]any
+		errtest.Must(t, json.Unmarshal(value, &stored))
+		for flag := range strings.FieldsSeq(tc.flags) {
+			if stored["knows_"+flag] != true || stored["format"] != float64(Format) {
+				t.Errorf("%s: knows_%s or the format is missing from %s", name, flag, value)
+			}
+		}
 	}
 }
