@@ -15,7 +15,6 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/adopt"
 	"github.com/redfleet/redfleet/coordinator/operation/adoption"
-	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/text"
@@ -186,9 +185,6 @@ func (a *adopter) find(digests []string) ([]adopt.Finding, error) {
 }
 
 func (a *adopter) adopt(ctx context.Context, found []adopt.Finding) error {
-	if err := requireAdoptionSupport(ctx, a.s.client, a.s.name, found); err != nil {
-		return err
-	}
 	if err := a.checkCreation(ctx, a.FleetCreation); err != nil {
 		return err
 	}
@@ -280,20 +276,4 @@ func refusedAdoption(found []adopt.Finding, all bool) error {
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// requireAdoptionSupport rejects groups with fields that a 0.1.0 coordinator would drop, if one may be the
-// leader. Later versions are recognized by their per-group records.
-func requireAdoptionSupport(ctx context.Context, client *consul.Client, name string, found []adopt.Finding) error {
-	i := slices.IndexFunc(found, func(f adopt.Finding) bool {
-		return f.Layout != nil || f.Adoption.Shared != nil || slices.ContainsFunc(f.Adoption.Instances, func(i fleet.AdoptedInstance) bool { return i.Alias+i.From.Socket.Path != "" })
-	})
-	if i < 0 {
-		return nil
-	}
-	if err := requireGroupRecords(ctx, client, name); err != nil {
-		return fmt.Errorf("group %s is a cluster, or has shared sentinels, a unix socket or host names, which require a coordinator "+
-			"newer than version 0.1.0: %w", found[i].Group, err)
-	}
-	return nil
 }

@@ -30,30 +30,3 @@ func TestSharing(t *testing.T) {
 		t.Errorf("%+v, %v", l, err)
 	}
 }
-
-// TestLeaderAdopts checks that features unknown to version 0.1.0 are adopted only under a newer
-// leader.
-func TestLeaderAdopts(t *testing.T) {
-	s := newSite(t)
-	marked := func(i fleet.AdoptedInstance) []adopt.Finding {
-		return []adopt.Finding{{Adoption: fleet.Adoption{Instances: []fleet.AdoptedInstance{i}}}}
-	}
-	socket := marked(fleet.AdoptedInstance{From: fleet.Origin{Socket: fleet.Socket{Path: "/s"}}})
-	keepsGroupRecords(t, s.client, "old", fleet.KeysOf("old").Lease())
-	keepsGroupRecords(t, s.client, "new", fleet.KeysOf("new").Lease(), fleet.KeysOf("new").GroupPrefixes())
-	for name, tc := range map[string]struct {
-		fleet   string
-		found   []adopt.Finding
-		refused bool
-	}{
-		"nothing new":      {"old", marked(fleet.AdoptedInstance{}), false},
-		"a socket":         {"old", socket, true},
-		"a host name":      {"old", marked(fleet.AdoptedInstance{Alias: "kv-1"}), true},
-		"shared sentinels": {"old", []adopt.Finding{{Adoption: fleet.Adoption{Shared: &fleet.Shared{}}}}, true},
-		"a later one":      {"new", socket, false},
-	} {
-		if err := requireAdoptionSupport(t.Context(), s.client, tc.fleet, tc.found); (err != nil) != tc.refused {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
-}

@@ -242,14 +242,12 @@ func checkAgentVersions(p specdiff.Plan, now fleet.State) error {
 		groups = append(groups, r.Group)
 	}
 	for _, g := range groups {
-		why := now.CannotDetectLoss(g)
 		for _, node := range g.Nodes {
 			if r, reports := now.Reports[node]; reports && r.Problem == "" {
-				why = cmp.Or(why, g.CannotRespondToFaults(r.Report), g.WhyTooOld(r.Report))
+				if why := g.WhyTooOld(r.Report); why != "" {
+					return fmt.Errorf("group %q: %s", g.Name, why)
+				}
 			}
-		}
-		if why != "" {
-			return fmt.Errorf("group %q: %s", g.Name, why)
 		}
 	}
 	return nil

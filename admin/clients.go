@@ -173,8 +173,6 @@ func proxiesToSample(state State, group string) (proxies []sampledProxy) {
 			continue
 		case status.State == string(fleet.ProxyGone):
 			p.whySilent = "it is offline; if it was removed, run: redfleet proxy forget " + p.name
-		case !state.Records.Proxies[p.name].Report.KnowsSamples:
-			p.whySilent = "it is too old to report its clients; upgrade redfleet on its host"
 		default:
 			p.awaited, p.whySilent = true, "it did not answer; check that it runs and can reach the servers: redfleet status "+group
 		}

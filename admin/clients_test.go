@@ -23,11 +23,10 @@ func TestProxiesToSample(t *testing.T) {
 		"current": func(*fleet.ProxyRecord) {},
 		"gone":    func(p *fleet.ProxyRecord) { p.Alive = false },
 		"idle":    func(p *fleet.ProxyRecord) { p.Report.Groups[0].State = fleet.RouteIdle },
-		"old":     func(p *fleet.ProxyRecord) { p.Report.KnowsSamples = false },
 		"other":   func(p *fleet.ProxyRecord) { p.Report.Groups[0].Group = "other" },
 		"stopped": func(p *fleet.ProxyRecord) { p.Report.State = fleet.ProxyStopped },
 	} {
-		p := fleet.ProxyRecord{Alive: true, Report: fleet.ProxyReport{Name: name, State: fleet.ProxyServing, KnowsSamples: true,
+		p := fleet.ProxyRecord{Alive: true, Report: fleet.ProxyReport{Name: name, State: fleet.ProxyServing,
 			Groups: []fleet.ProxyGroup{{Group: "main", State: fleet.RouteActive}}}}
 		edit(&p)
 		state.Records.Proxies[name] = p
@@ -37,7 +36,7 @@ func TestProxiesToSample(t *testing.T) {
 		why, _, _ := strings.Cut(p.whySilent, ";")
 		got = append(got, fmt.Sprint(p.name, " ", p.awaited, " ", why))
 	}
-	const want = "current true it did not answer, gone false it is offline, old false it is too old to report its clients"
+	const want = "current true it did not answer, gone false it is offline"
 	if strings.Join(got, ", ") != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -107,7 +107,7 @@ func (s *Session) importKeys(ctx context.Context, r ImportRequest, g LiveGroup, 
 		return err
 	}}
 	defer collectLessOften()()
-	o.DeferRewrites, o.DownAfter = mayDeferRewrites(g), downAfter(g.Spec)
+	o.DeferRewrites, o.DownAfter = true, downAfter(g.Spec)
 	if r.CutOver {
 		o.CutOver = &r.How
 	}

@@ -97,8 +97,6 @@ func proxyMoveBlockers(st fleet.State, source, target string) (blockers []string
 			continue
 		case !p.Alive || p.Report.State != fleet.ProxyServing:
 			why = "is offline; start it, or if it was removed, run: redfleet proxy forget " + name
-		case !p.Report.KnowsCutover:
-			why = "is too old to move clients; upgrade redfleet on its host"
 		case p.Report.Balancer.Host != "":
 			why = "has balancer_host, which limits it to one group; remove the balancer settings from its proxy.toml, and add group " + target + " to groups"
 		case !allowed:

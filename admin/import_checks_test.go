@@ -26,12 +26,11 @@ func TestProxyMoveBlockers(t *testing.T) {
 		"ready":       {func(*fleet.ProxyRecord) {}, ""},
 		"unconcerned": {func(p *fleet.ProxyRecord) { p.Alive, p.Report.Groups = false, nil }, ""},
 		"offline":     {func(p *fleet.ProxyRecord) { p.Alive = false }, "redfleet proxy forget p1"},
-		"outdated":    {func(p *fleet.ProxyRecord) { p.Report.KnowsCutover = false }, "upgrade"},
 		"not allowed": {func(p *fleet.ProxyRecord) { p.Report.Groups = p.Report.Groups[:1] }, "add it to groups"},
 		"no key":      {func(p *fleet.ProxyRecord) { p.Report.Groups[0].Keys = []string{"k"} }, "no key for group new"},
 		"not routing": {func(p *fleet.ProxyRecord) { p.Report.Groups[1].State = fleet.RouteWrong }, "cannot serve group new"},
 	} {
-		p := fleet.ProxyRecord{Alive: true, Report: fleet.ProxyReport{State: fleet.ProxyServing, KnowsCutover: true,
+		p := fleet.ProxyRecord{Alive: true, Report: fleet.ProxyReport{State: fleet.ProxyServing,
 			Groups: []fleet.ProxyGroup{{Group: "old"}, {Group: "new"}}}}
 		c.edit(&p)
 		wantBlocker(t, name, proxyMoveBlockers(fleet.State{Proxies: map[string]fleet.ProxyRecord{"p1": p}}, "old", "new"), c.want)

@@ -141,10 +141,10 @@ func (c *closure) prepare(ctx context.Context, pause time.Duration) error {
 	if leaderless(now.Records) {
 		return errors.New("no coordinator is leader")
 	}
-	cannot := func(r fleet.Report, in *fleet.InstanceReport) bool { return in == nil || !r.KnowsCutover }
+	cannot := func(_ fleet.Report, in *fleet.InstanceReport) bool { return in == nil }
 	var unable error
 	if names := serversWhere(now.Records, group, cannot); len(names) > 0 {
-		unable = fmt.Errorf("%s cannot store the closure: it is down, or its agent is offline or outdated",
+		unable = fmt.Errorf("%s cannot store the closure: it is down, or its agent is offline",
 			strings.Join(names, ", "))
 	}
 	if c.cutover.MoveProxies {

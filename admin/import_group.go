@@ -106,8 +106,8 @@ func (c *closure) finishInterrupted(
 	return result, nil
 }
 
-// reportedCutover reconstructs the cutover that a group's servers have stored. A leader of version 0.5.0 drops it from
-// the group's record.
+// reportedCutover reconstructs the cutover that a group's servers have stored. A group's record that version 0.5.0
+// has rewritten lacks it.
 func reportedCutover(state fleet.State, group string) (c fleet.Cutover) {
 	id := state.Groups[group].ID
 	for _, r := range state.Reports {

@@ -14,7 +14,7 @@ import (
 // FleetMigrateRequest is the request of [Client.FleetMigrate].
 type FleetMigrateRequest struct {
 	Fleet string `arg:"fleet"`
-	Back  bool   `flag:"back" help:"convert back to a single record, which version 0.1.0 can read"`
+	Back  bool   `flag:"back" help:"convert back to a single record"`
 	Confirmation
 }
 
@@ -57,8 +57,7 @@ func (c *Client) FleetMigrate(ctx context.Context, r FleetMigrateRequest, ui UI)
 		if err := requireGroupRecords(ctx, s.client, s.name); err != nil {
 			return nil, err
 		}
-		effect = "per group. Coordinators and command-line binaries of version 0.1.0,\n" +
-			"including any that are not running now, will be unable to read it; --back reverts this."
+		effect = "per group; --back reverts this."
 	}
 	question := fmt.Sprintf("The spec of fleet %s (%s) will be stored %s\nContinue?", s.name, text.Count(m.Groups, "group"), effect)
 	if err := s.confirm(ctx, r.Yes, question); err != nil {
@@ -75,8 +74,8 @@ func (c *Client) FleetMigrate(ctx context.Context, r FleetMigrateRequest, ui UI)
 	return m, nil
 }
 
-// requireGroupRecords returns an error unless the leader can read a per-group spec. Such a leader maintains
-// the per-group records, which also shows that its ACL policy is current.
+// requireGroupRecords returns an error unless the leader maintains the per-group records, which shows that its ACL
+// policy is current.
 func requireGroupRecords(ctx context.Context, client *consul.Client, name string) error {
 	keys := fleet.KeysOf(name)
 	lease, _, err := client.Get(ctx, keys.Lease())
@@ -91,9 +90,9 @@ func requireGroupRecords(ctx context.Context, client *consul.Client, name string
 		return fmt.Errorf("no coordinator is leader in fleet %q, so support for per-group records cannot be checked; nothing was "+
 			"changed; start a coordinator", name)
 	case dirs.Session != lease.Session:
-		return fmt.Errorf("coordinator %s does not maintain the per-group records; nothing was changed. If it runs version 0.1.0, "+
-			"upgrade all coordinators. If its ACL policy is from that version, `redfleet init --consul ADDRESS` prints how "+
-			"to update the policies. If it has just become leader, try again", lease.Value)
+		return fmt.Errorf("coordinator %s does not maintain the per-group records; nothing was changed. If its ACL policy is "+
+			"outdated, `redfleet init --consul ADDRESS` prints how to update the policies. If it has just become leader, "+
+			"try again", lease.Value)
 	}
 	return nil
 }

@@ -138,7 +138,7 @@ func (r *report) addRecords(ctx context.Context, s *Session, version string) Sta
 		versions["consul"] = self.Version
 	}
 	for name, node := range state.Records.Reports {
-		versions["agent "+name] = cmp.Or(node.Report.Version, "not reported; probably 0.5.0 or older")
+		versions["agent "+name] = cmp.Or(node.Report.Version, "not reported")
 		for _, engine := range node.Report.Engines {
 			versions[engine.Name+" on "+name] = engine.Version
 		}

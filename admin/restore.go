@@ -105,7 +105,7 @@ func (s *Session) restore(ctx context.Context, request RestoreRequest) (*Restore
 		return nil, err
 	}
 	defer collectLessOften()()
-	o.DeferRewrites = mayDeferRewrites(g)
+	o.DeferRewrites = true
 	o.Modules, o.Config = g.Spec.Modules, g.Spec.Config
 	o.DownAfter = downAfter(g.Spec)
 	if r.Match != nil {
@@ -264,17 +264,6 @@ func (r *restoreRun) ensureGroup(ctx context.Context, like fleet.GroupSpec) erro
 func overwriteError(err error, group string) error {
 	return WithCode(ExitPending, fmt.Errorf("nothing was changed: %w; confirm with --overwrite %s, or restore into a new group: "+
 		"redfleet restore NEW --of %s --nodes …", err, group, group))
-}
-
-// mayDeferRewrites reports whether all agents accept deferred AOF rewrites. Those that predate lost_after would report
-// drift, which blocks switchovers.
-func mayDeferRewrites(g LiveGroup) bool {
-	for _, r := range g.Records.Reports {
-		if !r.Report.KnowsLostAfter {
-			return false
-		}
-	}
-	return true
 }
 
 // downAfter returns how long a master of the group may be silent before it is replaced, or 0 if it never is.

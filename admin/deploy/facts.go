@@ -36,8 +36,6 @@ type facts struct {
 	systemd      int
 	// installed maps packages to their versions.
 	installed map[string]string
-	// outdated is set if the installed redfleet predates deploy.
-	outdated bool
 	// rejoinLimit is set if a Consul that deploy set up still has the default server_rejoin_age_max.
 	rejoinLimit bool
 	// cacheFree is the free space for staged files, in bytes. noexec and selinux are set if they restrict the host.
@@ -68,8 +66,6 @@ func parseFacts(text string) (facts, error) {
 			f.systemd, _ = strconv.Atoi(value) // 0 if it is not running
 		case "installed":
 			f.installed[first] = rest
-		case "outdated":
-			f.outdated = true
 		case "rejoin-limit":
 			f.rejoinLimit = true
 		case "cache":

@@ -98,7 +98,6 @@ step_facts() { # PACKAGE…
 		echo "format rpm"
 		rpm -q --qf 'installed %{NAME} %{VERSION}-%{RELEASE}\n' "$@" | grep '^installed ' || true
 	fi
-	! has redfleet || redfleet join --help | grep -q -e --if-changed || echo "outdated yes"
 	systemctl list-units --no-legend --plain --state=active consul.service 'redfleet-*.service' 2>/dev/null | sed 's/ .*//; s/^/active /'
 	for path in /etc/systemd/system/consul.service /etc/systemd/system/multi-user.target.wants/redfleet-* /var/lib/consul/node-id \
 		/var/lib/consul/raft/wal /var/lib/consul/raft/raft.db /root/fleet.key /home/*/fleet.key; do

@@ -119,8 +119,7 @@ func agentSettings(h specfile.Host, f facts) (c specfile.AgentConfig, differs bo
 	return c, c.Zone != f.agent.Zone || c.DataDir != f.agent.DataDir || !maps.Equal(c.Labels, f.agent.Labels)
 }
 
-// proxyZone returns the content of the host's proxyZoneFile, and whether that changes it. deploy writes the file itself,
-// because the join of release 0.5.0 has no --zone.
+// proxyZone returns the content of the host's proxyZoneFile, and whether that changes it.
 func proxyZone(h specfile.Host, f facts) (content []byte, differs bool) {
 	zone := cmp.Or(h.Zone, f.agent.Zone)
 	return []byte(zone + "\n"), h.Has(specfile.RoleProxy) && zone != "" && f.text(proxyZoneFile) != strings.TrimSpace(zone)

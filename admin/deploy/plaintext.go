@@ -70,7 +70,7 @@ func (d *directory) endedExemptions(h specfile.Host, f facts) []string {
 }
 
 // exemptionFiles returns the files that must change for a host's proxy to follow plaintext_groups and
-// optional_client_certs. deploy writes them itself, so that the installed redfleet may be an older release.
+// optional_client_certs.
 func (d *directory) exemptionFiles(h specfile.Host, f facts) files {
 	if !h.Has(specfile.RoleProxy) {
 		return nil

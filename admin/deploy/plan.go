@@ -130,8 +130,6 @@ func (d *directory) planPackages(p *hostPlan, h specfile.Host, f facts) error {
 	switch {
 	case !fits && len(offered) > 0:
 		return fmt.Errorf("the host needs an %s .%s package, but %s has redfleet only as %s", f.arch, f.format, setup.HostsFile, text.List(offered))
-	case f.outdated && p.own().name == "":
-		return fmt.Errorf("redfleet %s is too old for deploy; name a newer package under packages in %s", f.installed[ownPackage], d.path(setup.HostsFile))
 	case !fits && f.installed[ownPackage] == "" && (h.Has(specfile.RoleNode) || h.Has(specfile.RoleProxy)):
 		return fmt.Errorf("redfleet is not installed; name its %s .%s file under packages in %s", f.arch, f.format, d.path(setup.HostsFile))
 	}

@@ -83,7 +83,6 @@ func TestPlanHost(t *testing.T) {
 		"old systemd":        {func(_ *directory, h *host) { h.facts.systemd = 239 }, "!needs 247 or later"},
 		"other architecture": {func(_ *directory, h *host) { h.facts.arch = "arm64" }, "!needs an arm64 .deb package"},
 		"other format":       {func(_ *directory, h *host) { h.facts.format = "rpm" }, "!needs an amd64 .rpm package"},
-		"0.2.0, no package":  {func(d *directory, h *host) { d.packages, h.facts.outdated = nil, true }, "!too old for deploy"},
 		"other fleet":        {func(_ *directory, h *host) { h.facts.agent.Fleet = "lab" }, `!belongs to fleet "lab"`},
 		"other name":         {func(_ *directory, h *host) { h.facts.agent.Node = "n2" }, `!has joined as "n2"`},
 		"other key":          {func(d *directory, _ *host) { d.key = errtest.Value(secret.GenerateKey()) }, "!does not match"},

@@ -195,8 +195,8 @@ func (p *planner) proxyRoutes(ctx context.Context) error {
 	unknown := slices.DeleteFunc(slices.Clone(c.Groups), func(group string) bool { return slices.Contains(routed, group) })
 	switch {
 	case len(routed) == 0 && p.plan.Alone:
-		p.plan.Notes = append(p.plan.Notes, fmt.Sprintf("Consul has no routes for fleet %s: no group has served yet, the coordinators "+
-			"are too old to support proxies, or the fleet name is wrong. The proxy serves each group once it has a route", c.Fleet))
+		p.plan.Notes = append(p.plan.Notes, fmt.Sprintf("Consul has no routes for fleet %s: no group has served yet, "+
+			"or the fleet name is wrong. The proxy serves each group once it has a route", c.Fleet))
 	case len(routed) > 0 && len(unknown) > 0:
 		p.plan.Notes = append(p.plan.Notes, fmt.Sprintf("the proxy is waiting for %s; so far fleet %s has only %s", text.List(unknown), c.Fleet, text.List(routed)))
 	}

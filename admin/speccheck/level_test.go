@@ -56,7 +56,7 @@ func TestTheSpecDecidesTheLevel(t *testing.T) {
 func TestTheProxiesDecideTheLevel(t *testing.T) {
 	t.Parallel()
 	proxy := func(alive bool, protocol int, only ...string) fleet.ProxyRecord {
-		return fleet.ProxyRecord{Alive: alive, Report: fleet.ProxyReport{Protocol: protocol, Only: only, KnowsSynchronous: true}}
+		return fleet.ProxyRecord{Alive: alive, Report: fleet.ProxyReport{Protocol: protocol, Only: only}}
 	}
 	type proxies = map[string]fleet.ProxyRecord
 	const stops fleet.Durability = ""

@@ -140,7 +140,6 @@ func TestApplySettings(t *testing.T) {
 		"less memory":                        {from: `"64mb"`, to: `"32mb"`, code: exitPending, stderr: "evicted immediately"},
 		"less memory, agreed to":             {from: `"64mb"`, to: `"32mb"`, args: []string{"--yes"}, request: true},
 		"a limit taken out":                  {from: "maxmemory = \"64mb\"\n", to: "", stdout: "maxmemory reset to default, was 64mb", request: true},
-		"what needs a restart":               {more: "databases = 32\n", code: exitOther, stderr: "databases cannot be changed without a restart, and the agent on n1 runs version 0.1.0"},
 		"a directive more":                   {more: "hz = 20\n", stdout: "hz 20", request: true},
 		"the same once more, for the asking": {args: []string{"--settings", "main"}, request: true},
 		"with something else":                {from: "[group.config]", to: "port = 7000\n[group.config]", code: exitOther, stderr: "port is 6379, not 7000"},

@@ -27,19 +27,20 @@ func running(t *testing.T, spec string) *site {
 	g := s.group("main")
 	g.Phase = fleet.PhaseServing
 	s.put(s.keys.Group("main"), g)
-	s.reports("n1", "192.0.2.1:8008")
+	s.reports("n1")
 	return s
 }
 
-// reports writes live reports with the given master. An empty http simulates version 0.1.0 agents.
-func (s *site) reports(master, http string) {
+// reports writes live reports with the given master.
+func (s *site) reports(master string) {
 	s.t.Helper()
 	for _, node := range []string{"n1", "n2", "n3"} {
 		server := fleet.InstanceReport{ID: "redis-main-6379", Group: "main", Kind: fleet.KindRedis, Redis: &fleet.RedisReport{Role: fleet.RoleReplica}}
 		if node == master {
 			server.Redis.Role = fleet.RoleMaster
 		}
-		value, err := json.Marshal(fleet.Report{Format: fleet.Format, Node: node, HTTP: http, At: time.Now(), Instances: []fleet.InstanceReport{server}})
+		value, err := json.Marshal(fleet.Report{Format: fleet.Format, Protocol: fleet.Protocol, Node: node, HTTP: "192.0.2.1:8008",
+			At: time.Now(), Instances: []fleet.InstanceReport{server}})
 		errtest.Must(s.t, err)
 		entry, _, _ := s.client.Get(s.t.Context(), s.keys.Report(node))
 		if entry.Session == "" {
@@ -110,7 +111,7 @@ func TestSavedPlan(t *testing.T) {
 			s.run("apply", file(t, "spec.toml", tuned+"hz = 20\n")).want(t, exitGood, "applied", "")
 		},
 			code: exitLocked, want: "the spec of group main was changed"},
-		"the master has moved": {since: func(s *site) { s.reports("n2", "x:1") }, code: exitLocked, want: "not planned: main n2 switch over the master"},
+		"the master has moved": {since: func(s *site) { s.reports("n2") }, code: exitLocked, want: "not planned: main n2 switch over the master"},
 		"an operation has come": {since: func(s *site) { s.run("restart", "main", "--yes").want(t, exitGood, "submitted", "") },
 			code: exitLocked, want: "is new"},
 		"the group was made again": {since: func(s *site) { g := s.group("main"); g.ID = "new"; s.put(s.keys.Group("main"), g) },
@@ -175,15 +176,13 @@ func TestNoPasswordInPlansOrRevisions(t *testing.T) {
 
 // TestWhatCannotBeRestarted checks that apply and restart refuse for the same reasons.
 func TestWhatCannotBeRestarted(t *testing.T) {
-	for want, tc := range map[string]struct{ spec, http string }{
-		"no other server can take":  {shopSpec + "topology = \"replication\"\n", "x:1"},
-		"down_after is below 3s":    {shopSpec + "sentinel.down_after = \"2s\"\n", "x:1"},
-		"would refuse writes while": {shopSpec + "config.min-replicas-to-write = 2\n", "x:1"},
-		"runs version 0.1.0, w":     {shopSpec, ""},
+	for want, spec := range map[string]string{
+		"no other server can take":  shopSpec + "topology = \"replication\"\n",
+		"down_after is below 3s":    shopSpec + "sentinel.down_after = \"2s\"\n",
+		"would refuse writes while": shopSpec + "config.min-replicas-to-write = 2\n",
 	} {
-		s := running(t, tc.spec)
-		s.reports("n1", tc.http)
-		s.run("apply", "--yes", file(t, "spec.toml", tc.spec+"config.databases = 32\n")).want(t, exitOther, "", want)
+		s := running(t, spec)
+		s.run("apply", "--yes", file(t, "spec.toml", spec+"config.databases = 32\n")).want(t, exitOther, "", want)
 		s.run("restart", "--all", "--yes").want(t, exitOther, "", want)
 	}
 	s := running(t, shopSpec+"config.min-replicas-to-write = 2\n")

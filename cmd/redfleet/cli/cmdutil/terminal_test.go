@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/adopt"
 )
 
-// TestAdoptPrintsItsDocumentOnceBeforeWaiting checks the order that version 0.2.0 has, so that a script has the findings
+// TestAdoptPrintsItsDocumentOnceBeforeWaiting checks the order of the output, so that a script has the findings
 // even if it kills the wait.
 func TestAdoptPrintsItsDocumentOnceBeforeWaiting(t *testing.T) {
 	var out strings.Builder

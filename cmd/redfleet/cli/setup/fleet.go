@@ -28,19 +28,16 @@ func newFleetMigrate(app *cmdutil.App) *cobra.Command {
 	cmd := cmdutil.Define(app, (*admin.Client).FleetMigrate, printMigration, cmdutil.Options{}, &cobra.Command{
 		Use:   "migrate FLEET",
 		Short: "Store the spec as one record per group, for large fleets",
-		Long: `By default, the spec is one Consul record, which every version can read and which holds about 1,000 groups. This
-command stores one record per group instead, which supports 10,000 groups. The content of the spec stays the same, and
-no node is affected.
-
-Upgrade all coordinators and command-line binaries first: version 0.1.0 rejects this format, and a 0.1.0 leader does
-nothing. Agents of that version keep working. --back converts the spec to a single record again.
+		Long: `By default, the spec is one Consul record, which holds about 1,000 groups. This command stores one record per group
+instead, which supports 10,000 groups. The content of the spec stays the same, and no node is affected. --back converts
+the spec to a single record again.
 
 The command shows the change and prompts for confirmation. The migration is atomic, even if it is interrupted.
 
 Exit codes: 0 migrated, or nothing to do · 1 refused · 2 not confirmed · 5 the spec was changed concurrently ·
 6 Consul is unreachable.`,
 		Example: `  redfleet fleet migrate shop
-  redfleet fleet migrate shop --back --yes     # before a downgrade to version 0.1.0`,
+  redfleet fleet migrate shop --back --yes     # store it as a single record again`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	})
 	_ = cmd.Flags().MarkHidden("fleet") // passed as the argument

@@ -21,7 +21,7 @@ func Events(w io.Writer, events []fleet.Event, zone *time.Location, s Style) err
 	for _, e := range events {
 		about := strings.Trim(e.Group+"@"+e.Node, "@")
 		head := fmt.Sprintf("  %-14s %-10s ", e.Who, orDash(about))
-		if e.WhatCode() == fleet.CodeSwitchoverRequested { // older daemons match the stored text
+		if e.WhatCode() == fleet.CodeSwitchoverRequested { // stored events keep their original text
 			e.What = "switchover requested"
 		}
 		why := ""
