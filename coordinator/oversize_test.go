@@ -97,10 +97,6 @@ func TestOversizedGoalBlocksOnlyItsGroup(t *testing.T) {
 func TestOversizedNewGroupIsNotFormed(t *testing.T) {
 	t.Parallel()
 	f, rec := newFixture(t, 2), fleet.SpecRecord{Spec: fleet.Spec{Groups: groups(2, 2)}}
-	for node, r := range f.world().Reports {
-		r.Report.KnowsTLS = true
-		f.putRecord(f.keys.Report(node), r.Report)
-	}
 	for i := range 4 {
 		rec.Spec.Groups[0].Users = append(rec.Spec.Groups[0].Users, fleet.UserSpec{Name: fmt.Sprint("u", i), Keys: []string{strings.Repeat("x", 50<<10)}})
 	}

@@ -83,8 +83,6 @@ type nodeInstance struct {
 	alive bool
 	// ownKey is set if the node's digests do not use the fleet key.
 	ownKey bool
-	// knowsSecure is set if the node's agent supports adopted users and certificates.
-	knowsSecure bool
 	// named is set if the instance announces a host name.
 	named bool
 }
@@ -124,7 +122,7 @@ func Find(state fleet.State, ask Ask) Finding {
 	s.checkServers()
 	s.suggestPreferredMaster()
 	s.checkPasswords()
-	s.checkSentinelPasswords(state)
+	s.checkSentinelPasswords()
 	s.spec(state)
 	return s.out
 }
@@ -145,7 +143,7 @@ func unmanagedInstances(state fleet.State) (out []nodeInstance) {
 		for _, u := range rec.Report.Foreign {
 			named := slices.Contains(u.Refused, fleet.NeedsHostnameAdoption)
 			u.Refused, u.Warned = u.Refusals(), u.Warnings()
-			out = append(out, nodeInstance{u, rec.Report.Node, rec.Alive, rec.Report.OwnKey, rec.Report.KnowsSecureAdoption, named})
+			out = append(out, nodeInstance{u, rec.Report.Node, rec.Alive, rec.Report.OwnKey, named})
 		}
 	}
 	slices.SortFunc(out, func(a, b nodeInstance) int { return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.Unit, b.Unit)) })

@@ -148,7 +148,7 @@ func (s *search) spec(state fleet.State) {
 	g.Sentinel.Announce = announceOf(first.nodeInstance)
 	g.Config, g.Modules = s.config(), s.modules()
 	s.out.Spec = g
-	if s.secure(state); len(s.servers) > 0 { // missing servers have their own refusals
+	if s.secure(); len(s.servers) > 0 { // missing servers have their own refusals
 		s.validate(state)
 	}
 }

@@ -199,6 +199,6 @@ func (s *search) clusterSpec(state fleet.State, first nodeInstance) {
 		config[validityFactor] = []string{largeValidityFactor}
 		s.warn("%s 0 lets an empty replica take over and erase its shard, so each server gets %s when it moves", validityFactor, largeValidityFactor)
 	}
-	s.secure(state)
+	s.secure()
 	s.validate(state)
 }

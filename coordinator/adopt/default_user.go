@@ -9,12 +9,12 @@ import (
 
 // restrictDefault puts the servers' rules for the default user into the spec, and returns the servers without that
 // user. Internal users stay off, because unmoved instances lack them.
-func (s *search) restrictDefault(state fleet.State, servers []nodeInstance) (rest []nodeInstance) {
+func (s *search) restrictDefault(servers []nodeInstance) (rest []nodeInstance) {
 	for _, i := range servers {
 		want, _ := userOf(servers[0], "default")
 		if has, _ := userOf(i, "default"); !fleet.SameRules(has.Commands, want.Commands) {
 			s.refuse("%s on %s and %s on %s deny different commands to the user default (%q and %q); give them the same "+
-				"ACL rules and rename-command lines, and the same version of the agent", servers[0].Unit, servers[0].node,
+				"ACL rules and rename-command lines", servers[0].Unit, servers[0].node,
 				i.Unit, i.node, strings.Join(want.Commands, " "), strings.Join(has.Commands, " "))
 		}
 		s.out.Spec.DefaultUser = fleet.DefaultRules(want.Commands).Spec()
@@ -29,9 +29,6 @@ func (s *search) restrictDefault(state fleet.State, servers []nodeInstance) (res
 	}
 	if s.out.Spec.DefaultUser == nil {
 		return rest
-	}
-	if why := state.CannotRestrictDefault(s.out.Spec); why != "" {
-		s.refuse("%s", why)
 	}
 	for _, i := range servers {
 		if !fleet.HasUsers(i.Version) {

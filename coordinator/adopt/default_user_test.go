@@ -12,7 +12,6 @@ import (
 func restricted(edit func(*fleet.Report)) fleet.State {
 	state := manualSetup()
 	for node, rec := range state.Reports {
-		rec.Report.KnowsDefaultUser = true
 		rec.Report.Foreign[0].Users = []fleet.UnmanagedUser{listedUser("default", "+@all", "-flushall", "-keys")}
 		if node == "n2" {
 			edit(&rec.Report)
@@ -40,7 +39,6 @@ func TestRestrictedDefault(t *testing.T) {
 	}
 	for want, edit := range map[string]func(*fleet.Report){
 		"deny different commands": func(r *fleet.Report) { r.Foreign[0].Users = nil },
-		"runs an older version":   func(r *fleet.Report) { r.KnowsDefaultUser = false },
 		"needs 7.0 or later":      func(r *fleet.Report) { r.Foreign[0].Version = "6.2.6" },
 	} {
 		if got := strings.Join(Find(restricted(edit), ask).Refused, "; "); !strings.Contains(got, want) {

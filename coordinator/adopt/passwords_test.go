@@ -12,7 +12,6 @@ import (
 func withoutPassword(edit func(*fleet.Report)) fleet.State {
 	state := manualSetup()
 	for node, rec := range state.Reports {
-		rec.Report.KnowsDefaultUser = true
 		rec.Report.Foreign[0].Password, rec.Report.Foreign[0].Redis.MasterAuth = "", ""
 		if node == "n2" {
 			edit(&rec.Report)
@@ -43,9 +42,8 @@ func TestNoPassword(t *testing.T) {
 		t.Error("the flag opens a group that has a password")
 	}
 	for want, edit := range map[string]func(*fleet.Report){
-		"unlike other servers":  func(r *fleet.Report) { r.Foreign[0].Password = "digest" },
-		"has a masterauth":      func(r *fleet.Report) { r.Foreign[0].Redis.MasterAuth = "digest" },
-		"runs an older version": func(r *fleet.Report) { r.KnowsDefaultUser = false },
+		"unlike other servers": func(r *fleet.Report) { r.Foreign[0].Password = "digest" },
+		"has a masterauth":     func(r *fleet.Report) { r.Foreign[0].Redis.MasterAuth = "digest" },
 	} {
 		if got := strings.Join(Find(withoutPassword(edit), ask).Refused, "; "); !strings.Contains(got, want) {
 			t.Errorf("%q, want %q", got, want)

@@ -7,13 +7,13 @@ import (
 )
 
 // secure adds the instances' ACL users and TLS settings to the spec.
-func (s *search) secure(state fleet.State) {
+func (s *search) secure() {
 	var sentinels []nodeInstance
 	for _, v := range s.sentinels {
 		sentinels = append(sentinels, v.nodeInstance)
 	}
 	servers := slices.DeleteFunc(slices.Clone(s.servers), func(i nodeInstance) bool { return i.Redis == nil }) // already refused
-	servers = s.restrictDefault(state, servers)
+	servers = s.restrictDefault(servers)
 	all := slices.Concat(servers, sentinels)
 	s.addUsers(s.commonUsers(servers), s.commonUsers(sentinels))
 	if undone := s.out.Spec.UndoneWrites(); len(undone) > 0 && s.out.Spec.LoadsAOFAsDefault(servers[0].Version) {
@@ -29,9 +29,6 @@ func (s *search) secure(state fleet.State) {
 			"give it its own sentinels first, whose port its clients then need, or use redfleet import")
 	}
 	for _, i := range all {
-		if !i.knowsSecure { // it would use the hashes as passwords
-			s.refuse("the group has ACL users or TLS, and the agent on %s runs an older version: upgrade it first", i.node)
-		}
 		if !fleet.HasUsers(i.Version) {
 			s.refuse("%s on %s runs %s %s, but redfleet needs 7.0 or later for ACL users and TLS: upgrade it first",
 				i.Unit, i.node, i.Engine, i.Version)

@@ -18,14 +18,11 @@ func listedUser(name string, commands ...string) fleet.UnmanagedUser {
 // secured gives the group in state users and TLS, and applies edit to the instances of n2.
 func secured(state fleet.State, edit func(server, sentinel *fleet.Unmanaged)) fleet.State {
 	for node, rec := range state.Reports {
-		rec.Report.KnowsSecureAdoption = true
-		state.Reports[node] = rec
 		server, sentinel := &rec.Report.Foreign[0], &rec.Report.Foreign[1]
 		server.Users = []fleet.UnmanagedUser{listedUser("app", "+get", "+set"), listedUser("repl", "+psync")}
 		sentinel.Users = []fleet.UnmanagedUser{listedUser("app", "+ping"), listedUser("peer", "+@all")}
 		server.Redis.MasterUser, server.Redis.MasterAuth = "repl", "repl-digest"
 		for _, u := range []*fleet.Unmanaged{server, sentinel} {
-			u.Refused = []string{fleet.NeedsNewerAdoption}
 			u.TLS = &fleet.UnmanagedTLS{PeerTrust: fleet.PeerTrust{CA: "ca", AuthClients: "yes"}, Names: []string{node + ".example.com", u.Addr.Host},
 				Files: fleet.CertificateFiles{Chain: "/etc/" + node + ".crt", Key: "/etc/" + node + ".key"}}
 		}
@@ -103,17 +100,6 @@ func TestSecuredRefused(t *testing.T) {
 	}
 	shared := Find(secured(adopttest.Shared(), func(_, _ unit) {}), Ask{Fleet: "shop", Group: "sessions", MasterName: "mymaster"})
 	if got := strings.Join(shared.Refused, "; "); !strings.Contains(got, "its own sentinels first") {
-		t.Errorf("refused: %q", got)
-	}
-}
-
-func TestSecuredNeedsNewAgents(t *testing.T) {
-	state := secured(manualSetup(), func(_, _ *fleet.Unmanaged) {})
-	older := state.Reports["n3"]
-	older.Report.KnowsSecureAdoption = false
-	state.Reports["n3"] = older
-	got := Find(state, Ask{Fleet: "shop", Group: "sessions"}).Refused
-	if len(got) != 1 || !strings.Contains(got[0], "the agent on n3 runs an older version") {
 		t.Errorf("refused: %q", got)
 	}
 }

@@ -2,8 +2,6 @@ package adopt
 
 import (
 	"slices"
-
-	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // sameSentinelPassword names the user line too, because a sentinel writes one that overrides requirepass.
@@ -12,7 +10,7 @@ const sameSentinelPassword = "make them the same: stop one at a time, change its
 
 // checkSentinelPasswords checks that the sentinels authenticate with the servers' password, and
 // all require the same password or none.
-func (s *search) checkSentinelPasswords(state fleet.State) {
+func (s *search) checkSentinelPasswords() {
 	want, required := s.out.Password, s.sentinels[0].Password
 	open := required == ""
 	// Without a server's password to compare with, advice to change auth-pass could break a working login.
@@ -31,13 +29,13 @@ func (s *search) checkSentinelPasswords(state fleet.State) {
 	if open {
 		s.warn("the sentinels have no password, and adoption does not set one: anyone who can reach them can trigger a failover")
 	} else if required != want {
-		s.keepSentinelPassword(state, required)
+		s.keepSentinelPassword(required)
 	}
 }
 
 // keepSentinelPassword records that the sentinels have a separate password. Their agents will add the group's password
 // to it, so that redfleet and its proxies log in as in any other group.
-func (s *search) keepSentinelPassword(state fleet.State, digest string) {
+func (s *search) keepSentinelPassword(digest string) {
 	s.out.SentinelPassword, s.out.Adoption.SentinelPassword = digest, true
 	if s.hasSharedSentinels() {
 		s.refuse("the sentinels monitor several masters and have a separate password, which the group's new sentinels " +
@@ -46,11 +44,6 @@ func (s *search) keepSentinelPassword(state fleet.State, digest string) {
 	}
 	if len(s.ask.Passwords) > 0 && !slices.Contains(s.ask.Passwords, digest) {
 		s.refuse("the sentinels have a different password from the servers; pass it with a second --password-file")
-	}
-	for _, i := range s.out.Instances {
-		if !state.Reports[i.Node].Report.KnowsSentinelAccess {
-			s.refuse("the sentinels have a separate password, and the agent on %s is too old to keep it; upgrade it", i.Node)
-		}
 	}
 	s.warn("the sentinels keep their separate password, and will also accept the servers': " +
 		"any client that has it can trigger a failover")

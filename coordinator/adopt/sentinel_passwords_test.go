@@ -11,7 +11,7 @@ import (
 func separatePassword(digest string, edit func(*fleet.Report, *fleet.Unmanaged)) fleet.State {
 	state := manualSetup()
 	for node, rec := range state.Reports {
-		rec.Report.KnowsSentinelAccess, rec.Report.Foreign[1].Password = true, digest
+		rec.Report.Foreign[1].Password = digest
 		if node == "n2" && edit != nil {
 			edit(&rec.Report, &rec.Report.Foreign[1])
 		}
@@ -33,7 +33,6 @@ func TestSeparateSentinelPassword(t *testing.T) {
 	}
 	for want, edit := range map[string]func(*fleet.Report, *fleet.Unmanaged){
 		"require different passwords": func(_ *fleet.Report, s *fleet.Unmanaged) { s.Password = "digest" },
-		"on n2 is too old to keep it": func(r *fleet.Report, _ *fleet.Unmanaged) { r.KnowsSentinelAccess = false },
 		"its own sentinels first":     func(_ *fleet.Report, s *fleet.Unmanaged) { s.Sentinel.Watches = 2 },
 	} {
 		if got := strings.Join(Find(separatePassword("own", edit), given).Refused, "; "); !strings.Contains(got, want) {

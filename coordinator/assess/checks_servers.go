@@ -362,12 +362,6 @@ func (v *view) serversWithOldSettings() []*member {
 		return nil
 	}
 	return filter(live(v.servers), func(m *member) bool {
-		if m.rec.Report.ReportsSettings() {
-			return m.inst.Redis.Settings < v.rec.Settings.Change
-		}
-		// The agent compares the values once its goal has them.
-		return slices.ContainsFunc(v.fleetState.Goals[m.node].Instances, func(i fleet.InstanceGoal) bool {
-			return i.ID == m.id && !i.Config.Equal(v.rec.Settings.Config)
-		})
+		return m.inst.Redis.Settings < v.rec.Settings.Change
 	})
 }

@@ -277,11 +277,6 @@ func TestWhoLacksTheLastSettings(t *testing.T) {
 			state.Goals[n].Instances[0].Config, state.Goals[n].Instances[0].Settings = next, 2
 		}
 	}
-	firstRelease := func(state fleet.State) {
-		for n := range state.Reports {
-			at.Edit(state, n, func(r *fleet.ReportRecord) { r.Report.HTTP = "" })
-		}
-	}
 	const yet = " the latest settings yet"
 	for name, c := range map[string]struct {
 		do   func(state fleet.State)
@@ -330,13 +325,6 @@ func TestWhoLacksTheLastSettings(t *testing.T) {
 			has(state, 2, "n1", "n2")
 			at.Redis(state, "n3").State = fleet.Held
 		}, "none"},
-		"first release: no goal has them": {func(state fleet.State) { firstRelease(state); changed(state, "n2") }, "n1 and n3 have not received" + yet},
-		"first release: the values differ": {func(state fleet.State) {
-			firstRelease(state)
-			changed(state, "n1", "n2", "n3")
-			at.Redis(state, "n2").Redis.Drift = []string{"maxmemory"}
-		}, "n2 has configuration drift in maxmemory"},
-		"first release: each was restarted": {func(state fleet.State) { firstRelease(state); changed(state, "n1", "n2", "n3") }, "none"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

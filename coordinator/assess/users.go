@@ -29,12 +29,6 @@ func (v *view) usersDrift(f *finding) {
 	}
 	var found []string
 	for _, m := range slices.Concat(live(v.servers), live(v.sentinels)) {
-		if v.rec.UserList.Any() && !m.rec.Report.KnowsTLS {
-			f.fail(string(m.id), "on", m.node, "has none of the group's users because its agent runs an older version")
-		}
-		if (v.rec.UserList.Default != nil || v.rec.UserList.Open != "") && !m.rec.Report.KnowsDefaultUser {
-			f.fail(string(m.id), "on", m.node, "may lack the default user's rules because its agent runs an older version")
-		}
 		if u := m.inst.Users; u != nil && len(u.ManualChanges) > 0 {
 			found = append(found, "users changed manually in "+string(m.id)+" on "+m.node+": "+
 				strings.Join(u.ManualChanges, ", "))

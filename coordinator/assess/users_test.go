@@ -11,19 +11,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-func knows(state fleet.State, node string, users bool) {
-	r := state.Reports[node]
-	r.Report.KnowsTLS = users
-	state.Reports[node] = r
-}
-
 func TestVerdictsOnUsers(t *testing.T) {
 	other := func(state fleet.State) { state.Spec.Spec.Groups[0].Users = nil }
 	for want, edit := range map[string]func(fleet.State){
 		"serving true none; users match on 6 instances":                            func(fleet.State) {},
 		"serving false the group has the users shop, but the stored spec has none": other,
 		"serving false the group's users differ from the spec":                     func(state fleet.State) { state.Spec.Spec.Groups[0].Users = []fleet.UserSpec{{Name: "audit"}} },
-		"serving false redis-main-6379 on n3 has none of the group's users":        func(state fleet.State) { knows(state, "n3", false) },
 		"verifying true none; users match": func(state fleet.State) {
 			other(state)
 			assesstest.EditGroup(state, func(g *fleet.Group) { g.Phase = fleet.PhaseVerifying })
@@ -39,9 +32,6 @@ func TestVerdictsOnUsers(t *testing.T) {
 		state, users := assesstest.Healthy(fleet.Sentinel, 3), []fleet.UserSpec{{Name: "shop"}}
 		state.Spec.Spec.Groups[0].Users, state.Operations = users, map[string]fleet.Operation{}
 		assesstest.EditGroup(state, func(g *fleet.Group) { g.UserList.Users = users })
-		for _, node := range []string{"n1", "n2", "n3"} {
-			knows(state, node, true)
-		}
 		edit(state)
 		a := assess.Group(state, "main")
 		c := a.Checks[slices.IndexFunc(a.Checks, func(c fleet.Check) bool { return c.Name == assess.CheckDrift })]

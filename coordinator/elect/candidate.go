@@ -146,10 +146,6 @@ func whyExcluded(g fleet.GroupSpec, node string, r fleet.ReportRecord, found boo
 		return r.Report.Problem
 	case r.Report.Address == "":
 		return "its report has no address"
-	case g.Site != nil && !r.Report.ReportsSettings():
-		return "its agent runs version 0.1.0, which does not support standby sites: upgrade it"
-	case g.SecuresSite() && !r.Report.KnowsSecureSite:
-		return fleet.NoSecureSite(node)
 	}
 	if why := r.Report.LacksModules(g.Modules); why != "" && slices.Contains(g.Nodes, node) {
 		return why

@@ -80,30 +80,6 @@ func TestWhyANodeIsOut(t *testing.T) {
 	}
 }
 
-// TestAnAgentThatKnowsNoSites checks that a paired group rejects 0.1.0 agents, which would start a
-// standby as master. They report no HTTP address.
-func TestAnAgentThatKnowsNoSites(t *testing.T) {
-	t.Parallel()
-	pair := &fleet.SiteSpec{Servers: []string{"10.1.0.1"}}
-	for name, c := range map[string]struct {
-		site *fleet.SiteSpec
-		edit func(*fleet.Report)
-		want string
-	}{
-		"in a group without sites": {nil, func(*fleet.Report) {}, ""},
-		"in one of a pair":         {pair, func(*fleet.Report) {}, "its agent runs version 0.1.0, which does not support standby sites: upgrade it"},
-		"after its upgrade":        {pair, func(r *fleet.Report) { r.HTTP = r.Address + ":6480" }, ""},
-		"without any address":      {pair, func(r *fleet.Report) { r.Address = "" }, "its report has no address"},
-	} {
-		g, r := group(), report("n1")
-		g.Site = c.site
-		c.edit(&r.Report)
-		if got := elect.Candidates(g, map[string]fleet.ReportRecord{"n1": r})[0].Out; got != c.want {
-			t.Errorf("%s: %q, want %q", name, got, c.want)
-		}
-	}
-}
-
 func TestSentinelNodesNeedNoEngineOfTheirOwnButMustBeIn(t *testing.T) {
 	t.Parallel()
 	g := group()
@@ -182,28 +158,6 @@ func TestWhatARemovedGroupLeft(t *testing.T) {
 				t.Error("the reports that were read are changed")
 			}
 		})
-	}
-}
-
-// TestAgentOfASecuredSite checks that a paired group with TLS waits for agents that support both together.
-func TestAgentOfASecuredSite(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		http  string
-		knows bool
-		want  string
-	}{
-		"it supports both":      {"n1:6480", true, ""},
-		"it supports each only": {"n1:6480", false, fleet.NoSecureSite("n1")},
-		"it supports no sites": {"", false,
-			"its agent runs version 0.1.0, which does not support standby sites: upgrade it"},
-	} {
-		g, r := group(), report("n1")
-		g.Site, g.TLS = &fleet.SiteSpec{Servers: []string{"10.1.0.1"}}, fleet.TLSOn
-		r.Report.HTTP, r.Report.KnowsSecureSite = c.http, c.knows
-		if got := elect.Candidates(g, map[string]fleet.ReportRecord{"n1": r})[0].Out; got != c.want {
-			t.Errorf("%s: out: %q, want %q", name, got, c.want)
-		}
 	}
 }
 

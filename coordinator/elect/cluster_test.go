@@ -110,7 +110,6 @@ func TestStandbyClusterIsPlacedDespiteData(t *testing.T) {
 		g.Site = &fleet.SiteSpec{Servers: []string{"10.1.0.1:6379"}, Standby: standby}
 		for _, node := range g.Nodes {
 			at.Edit(state, node, func(r *fleet.ReportRecord) {
-				r.Report.HTTP, r.Report.KnowsSecureSite = node+":6480", true
 				r.Report.Instances = []fleet.InstanceReport{
 					{Group: at.Group, Kind: fleet.KindRedis, Dataset: &fleet.Dataset{Present: true}},
 				}

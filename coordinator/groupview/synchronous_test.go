@@ -16,12 +16,9 @@ func TestGroupAdminNeedsAProxyForSynchronous(t *testing.T) {
 	t.Parallel()
 	serves := []fleet.ProxyGroup{{Group: "main1"}}
 	for want, proxy := range map[string]fleet.ProxyReport{
-		"needs a proxy": {KnowsSynchronous: true}, "proxy app is too old": {Groups: serves}, "": {KnowsSynchronous: true, Groups: serves},
+		"needs a proxy": {}, "": {Groups: serves},
 	} {
 		inOffice(t, func(o *office) {
-			for node := range o.state.Reports {
-				o.report(node, func(r *fleet.ReportRecord) { r.Report.KnowsSynchronous = true })
-			}
 			for _, g := range plan.Next(o.state, nil).Goals {
 				o.state.Goals[g.Node] = g
 			}

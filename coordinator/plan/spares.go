@@ -22,8 +22,8 @@ func requestSpareChecks(goals map[string]*fleet.Goal, state fleet.State) {
 	if len(checks) == 0 {
 		return
 	}
-	for node, r := range state.Reports {
-		if !r.Report.KnowsSpareChecks || !state.IsSpare(node) || !goalOf(goals, node).Idle() {
+	for node := range state.Reports {
+		if !state.IsSpare(node) || !goalOf(goals, node).Idle() {
 			continue
 		}
 		for _, check := range checks {

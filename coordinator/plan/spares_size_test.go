@@ -16,7 +16,7 @@ func TestSpareChecksLeaveTheReserve(t *testing.T) {
 	at.EditGroup(state, func(g *fleet.Group) { g.Countdown.Node = "n3" })
 	at.AddNode(state, "spare")
 	at.Edit(state, "spare", func(r *fleet.ReportRecord) {
-		r.Report.KnowsSpareChecks, r.Report.Labels = true, map[string]string{fleet.SpareLabel: "true"}
+		r.Report.Labels = map[string]string{fleet.SpareLabel: "true"}
 	})
 	spareGoal := func(padding int) *fleet.Goal {
 		large := fleet.InstanceGoal{Assigned: fleet.Running, Service: "s" + strings.Repeat("x", padding)}

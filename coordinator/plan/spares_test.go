@@ -11,12 +11,12 @@ import (
 
 func TestSpareChecks(t *testing.T) {
 	state := assesstest.Healthy(fleet.Sentinel, 3)
-	for _, node := range []string{"older", "plain", "spare"} {
+	for _, node := range []string{"plain", "spare"} {
 		assesstest.AddNode(state, node)
 	}
-	for _, node := range []string{"n1", "older", "plain", "spare"} {
+	for _, node := range []string{"n1", "plain", "spare"} {
 		assesstest.Edit(state, node, func(r *fleet.ReportRecord) {
-			if r.Report.KnowsSpareChecks = node != "older"; node != "plain" {
+			if node != "plain" {
 				r.Report.Labels = map[string]string{fleet.SpareLabel: "true"}
 			}
 		})

@@ -69,6 +69,7 @@ func (b builder) report(node string) fleet.Report {
 	r := fleet.Report{
 		Format: fleet.Format, Node: node, Agent: "agent-" + node, Boot: "boot-" + node, MachineID: "machine-" + node,
 		Address: Address(node), HTTP: Address(node) + ":6480", At: Now().Add(-Age), FleetID: FleetID, Epoch: Epoch, Priority: 100,
+		Protocol:  fleet.Protocol,
 		Engines:   []fleet.EngineReport{{Name: fleet.EngineRedis, Version: "7.0.15"}},
 		Instances: []fleet.InstanceReport{b.server(node)},
 	}

@@ -109,10 +109,6 @@ func TestRefusedTargets(t *testing.T) {
 		"adopted":              {adopted, "still runs under redis-server.service"},
 		"adopted, and first":   {func(state fleet.State) { adopted(state); redis(state, "n3").ReplicaPriority = 10 }, ""},
 		"adopted, and the one": {func(state fleet.State) { adopted(state); redis(state, "n2").ReplicaPriority = 0 }, ""},
-		"an old agent, adopted": {func(state fleet.State) {
-			adopted(state)
-			assesstest.Edit(state, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" })
-		}, "version 0.1.0"},
 		"drained, and away": {func(state fleet.State) {
 			delete(state.Reports, "n3")
 			goal(state, func(g *fleet.Goal) { g.Drained = &fleet.Drain{} })
@@ -120,9 +116,6 @@ func TestRefusedTargets(t *testing.T) {
 		"no member, and no master": {func(state fleet.State) {
 			state.Goals["n3"].Instances[0].Group, assesstest.Redis(state, "n1").State = "other", fleet.Held
 		}, "has no server on n3"},
-		"an old agent": {func(state fleet.State) {
-			assesstest.Edit(state, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" })
-		}, "version 0.1.0"},
 	} {
 		state := assesstest.Healthy(fleet.Sentinel, 3)
 		tc.edit(state)
@@ -139,7 +132,7 @@ func TestRefusedTargets(t *testing.T) {
 
 func TestInstancesAreInOrder(t *testing.T) {
 	state, got := assesstest.Healthy(fleet.Sentinel, 9), ""
-	delete(state.Reports, "n2") // a missing report must not imply an old agent
+	delete(state.Reports, "n2")
 	for _, in := range switchover.Instances(state, assesstest.Group, fleet.KindRedis) {
 		got += in.Node + in.Fixed
 	}

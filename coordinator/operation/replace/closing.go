@@ -11,15 +11,10 @@ func ClosesSentinels(is, want fleet.GroupSpec) bool {
 	return is.Monitor().AcceptsAnyone() && !want.Sentinel.Open
 }
 
-func precheckClosing(state fleet.State, group string, nodes []string, refuse func(string, ...any)) {
+func precheckClosing(state fleet.State, group string, refuse func(string, ...any)) {
 	if state.Groups[group].Adopted.Sharing() != nil {
 		refuse("sentinels not managed by redfleet also monitor it, and a password would lock them out; "+
 			"first run redfleet adopt %s --leave-shared", group)
-	}
-	for _, node := range nodes {
-		if r, reported := state.Reports[node]; reported && !r.Report.KnowsSentinelAccess {
-			refuse("the agent on %s is too old to give open sentinels a password; upgrade it, or keep open = true", node)
-		}
 	}
 }
 
@@ -57,7 +52,7 @@ func (sh shape) closeSentinels() *decision {
 // because their fence queries the sentinels.
 func (sh shape) nodeBehind() string {
 	for _, m := range slices.Concat(sh.servers, sh.sentinels) {
-		if r := sh.state.Reports[m.Node].Report; r.Epoch < sh.state.Goals[m.Node].Epoch || !r.KnowsSentinelAccess {
+		if sh.state.Reports[m.Node].Report.Epoch < sh.state.Goals[m.Node].Epoch {
 			return m.Node
 		}
 	}

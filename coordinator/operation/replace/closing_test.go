@@ -18,9 +18,6 @@ func openGroup(t *testing.T) *fixture {
 	f := newFixture(t, fleet.Sentinel, 3)
 	f.apply(on(four, three))
 	f.becomes(on(four, three))
-	for node := range f.W.Reports {
-		at.Edit(f.W, node, func(r *fleet.ReportRecord) { r.Report.KnowsSentinelAccess = true })
-	}
 	monitor := on(four, three, open).Monitor()
 	f.W.Groups[at.Group].Members.Monitor = &monitor
 	f.W.Spec.Spec.Groups[0].Sentinel.Open = true
@@ -67,9 +64,6 @@ func TestClosingCanBeRevertedInItsFirstStage(t *testing.T) {
 func TestClosingIsRefused(t *testing.T) {
 	for want, edit := range map[string]func(fleet.State){
 		"": func(fleet.State) {},
-		"the agent on n4 is too old": func(state fleet.State) {
-			at.Edit(state, "n4", func(r *fleet.ReportRecord) { r.Report.KnowsSentinelAccess = false })
-		},
 		"--leave-shared": func(state fleet.State) {
 			at.EditGroup(state, func(g *fleet.Group) { g.Adopted = &fleet.Adoption{Shared: &fleet.Shared{}} })
 		},

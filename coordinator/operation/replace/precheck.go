@@ -30,7 +30,7 @@ func Foresee(state fleet.State, is, want fleet.GroupSpec) (refused []string, mov
 		}
 	}
 	if ClosesSentinels(is, want) {
-		precheckClosing(state, is.Name, all, refuse)
+		precheckClosing(state, is.Name, refuse)
 	}
 	ms.precheckLosses(ms.withoutIdle(is, want), want, refuse)
 	if is.SameMembers(want) {
@@ -53,11 +53,11 @@ func Foresee(state fleet.State, is, want fleet.GroupSpec) (refused []string, mov
 }
 
 func precheckNode(state fleet.State, g fleet.GroupSpec, node string, comes bool, refuse func(string, ...any)) {
-	switch r, reported := state.Reports[node]; {
+	switch r := state.Reports[node]; {
 	case comes && !r.Alive:
 		refuse("no agent is reporting from %s; join the node first: redfleet join --key FILE --node %s", node, node)
-	case reported && !r.Report.ReportsSettings():
-		refuse("the agent on %s runs version 0.1.0, which does not support this change; upgrade it", node)
+	case r.Problem != "":
+		refuse("the report of %s cannot be read: %s", node, r.Problem)
 	case comes:
 		checkDrainedNewcomer(state, node, refuse)
 		checkNewcomer(r.Report, g, state.Groups[g.Name], refuse)

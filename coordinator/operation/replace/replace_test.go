@@ -382,10 +382,11 @@ func TestRefusals(t *testing.T) {
 			f.Join("n4")
 			assesstest.Edit(f.W, "n4", func(r *fleet.ReportRecord) { r.Report.Engines = nil })
 		}, "n3", "n4", "no usable redis"},
-		"an agent without TLS": {func(f *operationtest.Fleet) {
+		"an engine without TLS": {func(f *operationtest.Fleet) {
 			f.Join("n4")
 			assesstest.EditGroup(f.W, func(g *fleet.Group) { g.TLS.Stage = fleet.TLSOn })
-		}, "n3", "n4", "has TLS, and the agent on n4 runs an older version"},
+			assesstest.Edit(f.W, "n4", func(r *fleet.ReportRecord) { r.Report.Engines[0].Version = "6.2.6" })
+		}, "n3", "n4", "has TLS, so it needs Redis 7.0 or Valkey"},
 		"another group's directory": {func(f *operationtest.Fleet) {
 			f.Join("n4")
 			assesstest.Edit(f.W, "n4", func(r *fleet.ReportRecord) {

@@ -414,7 +414,8 @@ func TestForesee(t *testing.T) {
 		"a member's report lacks": {is: on(three, three), want: on(three, three, retuned), before: func(f *fixture) { delete(f.W.Reports, "n3") }},
 		"no engine":               {is: on(three, three), want: on(four, three), before: report("n4", func(r *fleet.Report) { r.Engines = nil }), refused: "n4 has no usable redis"},
 		"a member's engine":       {is: on(three, three), want: on(four, three), before: report("n2", func(r *fleet.Report) { r.Engines = nil })},
-		"an old agent":            {is: on(three, three), want: on(four, three), before: report("n2", func(r *fleet.Report) { r.HTTP = "" }), refused: "the agent on n2 runs version 0.1.0"},
+		"an unreadable report": {is: on(three, three), want: on(four, three), refused: "the report of n2 cannot be read: damaged",
+			before: func(f *fixture) { f.W.Reports["n2"] = fleet.ReportRecord{Alive: true, Problem: "damaged"} }},
 		"it has not moved": {is: on(three, three), want: on(four, three), refused: "redis-main-6379 on n2 was adopted and still runs under redis.service",
 			before: report("n2", func(r *fleet.Report) {
 				r.Instances[0].Under, r.Instances[1].Under = "redis.service", "sentinel.service"

@@ -72,13 +72,14 @@ func Refusal(state fleet.State, op fleet.Operation) string {
 		return "the group no longer has the replica or the master that were compared"
 	}
 	group, replica, master := op.Groups[0], find(state, op, op.Resync.Replica), find(state, op, op.Resync.Master)
+	rec, reported := state.Reports[op.Node]
 	switch drained := state.DrainedIn(group); {
 	case state.Dormant(group) != "":
 		return state.Dormant(group)
 	case !master.isMaster():
 		return replaced(master)
-	case !state.Reports[op.Node].Report.KnowsFaultResponses:
-		return "the agent on " + op.Node + " is too old for this; upgrade redfleet there"
+	case !reported || rec.Problem != "":
+		return "the agent on " + op.Node + " has no readable report; see: redfleet status " + group
 	case len(drained) > 0:
 		return fmt.Sprintf("%s is drained, and may go down at any time; first run: redfleet undrain %[1]s", drained[0])
 	}

@@ -26,7 +26,7 @@ func healthy() (fleet.State, fleet.Operation) {
 			report = &fleet.RedisReport{Role: fleet.RoleMaster, MinReplicas: 1, GoodReplicas: 2}
 		}
 		state.Goals[m.Node] = fleet.Goal{Instances: []fleet.InstanceGoal{goal}}
-		state.Reports[m.Node] = fleet.ReportRecord{Alive: true, Report: fleet.Report{KnowsFaultResponses: true,
+		state.Reports[m.Node] = fleet.ReportRecord{Alive: true, Report: fleet.Report{
 			Instances: []fleet.InstanceReport{{ID: goal.ID, Group: "main", State: fleet.Running, Redis: report}}}}
 	}
 	op := operation.New("1", "test", state.Now, fleet.OperationResync, []string{"main"})
@@ -58,11 +58,7 @@ func TestNext(t *testing.T) {
 			refused: true, want: "n3 is not in sync"},
 		"a new master": {change: func(s fleet.State) { reportOf(s, "n1").Role = fleet.RoleReplica },
 			refused: true, want: "no longer the master"},
-		"an old agent": {change: func(s fleet.State) {
-			r := s.Reports["n2"]
-			r.Report.KnowsFaultResponses = false
-			s.Reports["n2"] = r
-		}, refused: true, want: "too old"},
+		"no report": {change: func(s fleet.State) { delete(s.Reports, "n2") }, refused: true, want: "no readable report"},
 		"a drained node": {change: func(s fleet.State) {
 			s.Goals["n3"] = fleet.Goal{Instances: s.Goals["n3"].Instances, Drained: &fleet.Drain{}}
 		}, refused: true, want: "undrain n3"},

@@ -12,7 +12,7 @@ import (
 func (f *fixture) addModule(nodes ...string) string {
 	f.edit = func(string, *fleet.InstanceReport) {
 		for _, node := range nodes {
-			assesstest.Edit(f.W, node, func(r *fleet.ReportRecord) { r.Report.KnowsModules, r.Report.Modules = true, []string{"rejson"} })
+			assesstest.Edit(f.W, node, func(r *fleet.ReportRecord) { r.Report.Modules = []string{"rejson"} })
 		}
 	}
 	f.W.Spec.Spec.Groups[0].Modules = []string{"rejson"}
@@ -21,7 +21,7 @@ func (f *fixture) addModule(nodes ...string) string {
 
 func TestNothingRestartsWithoutTheModule(t *testing.T) {
 	f := newFixture(t)
-	f.halts(f.addModule("n1", "n2"), "the agent on n3 is too old for modules")
+	f.halts(f.addModule("n1", "n2"), "n3 does not have the module rejson")
 	f.started()
 }
 

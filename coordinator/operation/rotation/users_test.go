@@ -13,7 +13,6 @@ import (
 func withUsers(t *testing.T) (*fixture, map[string]string) {
 	f, refuses := newFixture(t), map[string]string{}
 	f.edit = func(r *fleet.Report) {
-		r.KnowsTLS = true
 		for i := range r.Instances {
 			if why := refuses[r.Node]; why != "silent" {
 				r.Instances[i].Users = &fleet.UsersReport{Validated: f.has[r.Node].Users.Copy().Proposal, Refused: why}
@@ -95,12 +94,9 @@ func TestUsersWaitForANodeThatIsAway(t *testing.T) {
 // TestUsersWaitForProxies checks that no step takes away a login that a running proxy still uses.
 func TestUsersWaitForProxies(t *testing.T) {
 	f, _ := withUsers(t)
-	validates := f.edit
-	f.edit = func(r *fleet.Report) { validates(r); r.KnowsDefaultUser = true }
-	f.report()
 	proxy := func(alive bool, group string, avoids *bool) fleet.ProxyRecord {
 		return fleet.ProxyRecord{Alive: alive,
-			Report: fleet.ProxyReport{KnowsDefaultUser: true, Groups: []fleet.ProxyGroup{{Group: group, AvoidDefault: avoids}}}}
+			Report: fleet.ProxyReport{Groups: []fleet.ProxyGroup{{Group: group, AvoidDefault: avoids}}}}
 	}
 	avoids := false
 	f.W.Proxies = map[string]fleet.ProxyRecord{"p1": proxy(true, "main", &avoids), "stopped": proxy(false, "main", new(false)),
@@ -126,16 +122,19 @@ func TestUsersWaitForProxies(t *testing.T) {
 	f.rest(id, fleet.OperationDone, "has no application users")
 }
 
-func TestUsersNeedNewAgents(t *testing.T) {
+func TestUsersNeedRedis7(t *testing.T) {
+	redis6 := func(r *fleet.Report) { r.Engines = []fleet.EngineReport{{Name: fleet.EngineRedis, Version: "6.2.6"}} }
 	f := newFixture(t)
-	f.rest(f.apply(nil, user("a")), fleet.OperationDone, "on n1, n2, n3 runs an older version: upgrade it first; nothing was changed")
+	f.edit = redis6
+	f.report()
+	f.rest(f.apply(nil, user("a")), fleet.OperationDone, "; nothing was changed")
 	f.wants(1, "old@k1", "", "")
 
 	f, _ = withUsers(t) // once it has begun, "nothing was changed" would be untrue
 	id := f.apply(nil, user("a"))
 	f.step()
 	validates := f.edit
-	f.edit = func(r *fleet.Report) { validates(r); r.KnowsTLS = false }
+	f.edit = func(r *fleet.Report) { validates(r); redis6(r) }
 	f.rest(id, fleet.OperationDone, "has the users a")
 }
 
@@ -206,7 +205,6 @@ func TestSentinelsRestartForTheFirstUserByCertificate(t *testing.T) {
 	f := certified(t)
 	has := 99
 	f.edit = func(r *fleet.Report) {
-		r.KnowsTLS = true
 		for i := range r.Instances {
 			r.Instances[i].Users = &fleet.UsersReport{Validated: f.has[r.Node].Users.Copy().Proposal}
 			r.Instances[i].Certificate = &fleet.CertificateReport{Has: has}

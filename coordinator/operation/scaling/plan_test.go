@@ -100,18 +100,14 @@ func TestPlans(t *testing.T) {
 			f.spec().Config = config("maxmemory", "9gb")
 			each(f, func(r *fleet.Report) { r.Memory = 0 })
 		}, four + "…"},
-		"an agent without TLS": {func(f *fixture) {
-			newcomer(f, func(*fleet.Report) {})
-			f.spec().TLS = fleet.TLSOn
-		}, "the group has TLS, and the agent on n7 runs an older version…"},
 		"Redis 6 and users": {func(f *fixture) {
 			newcomer(f, func(r *fleet.Report) {
-				r.KnowsTLS, r.Engines = true, []fleet.EngineReport{{Name: "redis", Version: "6.2.6"}}
+				r.Engines = []fleet.EngineReport{{Name: "redis", Version: "6.2.6"}}
 			})
 			f.spec().Users = []fleet.UserSpec{{Name: "shop"}}
 		}, "the group has users, so it needs Redis 7.0 or Valkey, but Redis 6 is on n7…"},
 		"a newcomer with TLS": {func(f *fixture) {
-			newcomer(f, func(r *fleet.Report) { r.KnowsTLS = true })
+			newcomer(f, func(*fleet.Report) {})
 			f.spec().TLS = fleet.TLSOn
 		}, replaced},
 		"second ports of others": {func(f *fixture) {

@@ -169,14 +169,13 @@ func finishWhenApplied(fleetState fleet.State, op fleet.Operation, groups, other
 	return s, due
 }
 
-// describeWhenApplied describes when a server will get the settings that it lacks. A live change needs an agent
-// that supports it.
+// describeWhenApplied describes when a server will get the settings that it lacks.
 func describeWhenApplied(state fleet.State, node string, rep *fleet.InstanceReport) string {
 	report := state.Reports[node]
 	switch {
 	case !report.Alive || state.WhyUnresponsive(node) != "":
 		return "not reporting, to be updated on return"
-	case rep != nil && rep.Unit.State == fleet.UnitActive && (rep.Under == "" || rep.Movable) && report.Report.ReportsSettings():
+	case rep != nil && rep.Unit.State == fleet.UnitActive && (rep.Under == "" || rep.Movable):
 		return "delayed, to be updated while running"
 	}
 	return "to be updated at the next start"

@@ -154,10 +154,6 @@ func TestWhoHasTheSettings(t *testing.T) {
 			late(f)
 			assesstest.Redis(f.W, "n2").Under = "redis-server.service"
 		}), outcome: atStart},
-		"the agent of one is of the first release": {edit: after(30*time.Second, func(f *operationtest.Fleet) {
-			late(f)
-			assesstest.Edit(f.W, "n2", func(r *fleet.ReportRecord) { r.Report.HTTP = "" })
-		}), outcome: atStart},
 		"a node that left the group gets none": {edit: func(f *operationtest.Fleet) {
 			late(f)
 			inGoal(f, "n2", func(g *fleet.InstanceGoal) { g.Assigned = fleet.Held })

@@ -63,8 +63,6 @@ func assessProxy(state fleet.State, a fleet.Assessment, name string, g fleet.Pro
 func proxyFault(state fleet.State, a fleet.Assessment, r fleet.ProxyReport, g fleet.ProxyGroup) string {
 	const unsafe = "does not hold replies for the in-sync set, so its writes can be lost: "
 	switch lockout := state.ProxyLockout(g); {
-	case a.InSync != nil && !r.KnowsSynchronous:
-		return unsafe + "upgrade it"
 	case a.InSync != nil && !g.Synchronous && g.Port != 0:
 		return unsafe + "its route is out of date; check its connection to Consul"
 	case lockout != "":

@@ -100,12 +100,12 @@ func TestProxyLockout(t *testing.T) {
 
 // TestProxyMustHoldReplies checks that one proxy that ignores synchronous durability fails the check.
 func TestProxyMustHoldReplies(t *testing.T) {
-	proxy := func(knows, holds bool) fleet.ProxyRecord {
-		return fleet.ProxyRecord{Alive: true, Report: fleet.ProxyReport{State: fleet.ProxyServing, KnowsSynchronous: knows,
+	proxy := func(holds bool) fleet.ProxyRecord {
+		return fleet.ProxyRecord{Alive: true, Report: fleet.ProxyReport{State: fleet.ProxyServing,
 			Groups: []fleet.ProxyGroup{{Group: "main", Port: 7379, State: fleet.RouteActive, Synchronous: holds, ConfirmationMS: 2}}}}
 	}
-	for why, b := range map[string]fleet.ProxyRecord{"": proxy(true, true), "upgrade": proxy(false, false), "route": proxy(true, false)} {
-		state := fleet.State{Proxies: map[string]fleet.ProxyRecord{"a": proxy(true, true), "b": b}}
+	for why, b := range map[string]fleet.ProxyRecord{"": proxy(true), "route": proxy(false)} {
+		state := fleet.State{Proxies: map[string]fleet.ProxyRecord{"a": proxy(true), "b": b}}
 		a := WithProxies(state, []fleet.Assessment{{Name: "main", InSync: &fleet.InSyncReport{}}})[0]
 		if p := a.Proxies[1]; p.OK != (why == "") || a.Checks[0].OK != p.OK || !strings.Contains(p.Why, why) || p.OK != (p.ConfirmationMS == 2) {
 			t.Errorf("%q: %+v, %+v", why, p, a.Checks)

@@ -37,8 +37,6 @@ func instanceOf(state fleet.State, node string, g fleet.InstanceGoal) Instance {
 	switch {
 	case rep == nil:
 		return in
-	case !rec.Report.ReportsSettings():
-		in.Fixed = "the agent on " + node + " runs version 0.1.0, which cannot change replica-priority; upgrade it"
 	case rep.Under != "":
 		in.Fixed = "the server on " + node + " was adopted and still runs under " + rep.Under + "; " + fleet.MoveAdvice(g.Group)
 	}

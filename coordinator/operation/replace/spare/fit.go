@@ -45,8 +45,6 @@ func (l Lost) whyUnfit(state fleet.State, spare string) string {
 		return "it is offline"
 	case r.Problem != "":
 		return r.Problem
-	case !r.KnowsSpareChecks:
-		return "its agent runs an older version; upgrade it"
 	case r.Memory < lost.Memory/10*9: // equal hosts report slightly different amounts
 		return fmt.Sprintf("it has %s of memory, and %s has %s", text.Bytes(r.Memory), l.Node, text.Bytes(lost.Memory))
 	}

@@ -18,7 +18,7 @@ func edit(state fleet.State, node string, change func(*fleet.Report)) {
 func addSpare(state fleet.State, node string) {
 	assesstest.AddNode(state, node)
 	edit(state, node, func(r *fleet.Report) {
-		r.Labels, r.KnowsSpareChecks = map[string]string{fleet.SpareLabel: "true"}, true
+		r.Labels = map[string]string{fleet.SpareLabel: "true"}
 		r.SpareChecks = map[string]string{"n1": "", "n2": "", "n3": ""}
 	})
 }
@@ -110,12 +110,13 @@ func TestDeadReplica(t *testing.T) {
 		"a spare in use":    {other(fleet.GroupSpec{Name: "other", Nodes: []string{"n9"}}), "blocked: there is no spare"},
 		"an offline spare":  {func(state fleet.State) { expire(state, "n9") }, "n9 cannot take over: it is offline"},
 		"a drained spare":   {drain("n9"), "n9 is drained"},
-		"an older agent":    {spare(func(r *fleet.Report) { r.KnowsSpareChecks = false }), "runs an older version"},
 		"unchecked":         {spare(func(r *fleet.Report) { delete(r.SpareChecks, "n3") }), "has not finished"},
 		"a full disk":       {spare(func(r *fleet.Report) { r.SpareChecks["n3"] = "disk" }), "preflight: disk"},
 		"no TLS": {func(state fleet.State) {
 			assesstest.EditGroup(state, func(g *fleet.Group) { g.TLS.Stage = fleet.TLSOn })
-			edit(state, "n9", func(r *fleet.Report) { r.KnowsTLS = false })
+			for node := range state.Reports {
+				edit(state, node, func(r *fleet.Report) { r.Engines[0].Version = "6.2.6" })
+			}
 		}, "n9 cannot take over: group main: the group has TLS"},
 		"no engine":         {spare(func(r *fleet.Report) { r.Engines = nil }), "has no usable redis"},
 		"another series":    {spare(func(r *fleet.Report) { r.Engines[0].Version = "7.2.4" }), "it has redis 7.2.4, and n3 has 7.0.15"},
