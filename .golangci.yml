@@ -1,4 +1,4 @@
-# Linter settings for `make check`; .ci/lintmod pins the golangci-lint version.
+# Linter settings for `make check`; .ci/modules/golangci-lint pins the golangci-lint version.
 version: "2"
 
 run:

@@ -25,7 +25,7 @@ GO_BUILD = build -buildvcs=$(BUILD_VCS) -ldflags "-s -w $(if $(filter true,$(BUI
 
 # BINARY is the binary to test, and the target `binary` builds it unless it is a prebuilt one.
 BINARY = $(or $(REDFLEET_BINARY),bin/redfleet)
-FULL := REDFLEET_FULL=1 .ci/loopback -tag long -v -parallel 1 -timeout 180m
+FULL := REDFLEET_FULL=1 .ci/test/loopback -tag long -v -parallel 1 -timeout 180m
 
 .PHONY: help
 help:
@@ -82,33 +82,33 @@ release:
 
 .PHONY: lint
 lint: ## check a change in Go: golangci-lint, import rules and generated docs
-	@.ci/check go
+	@.ci/check/all go
 
 .PHONY: check
 check:
 	@.ci/install check
-	.ci/check
+	.ci/check/all
 
 .PHONY: vulncheck
 vulncheck:
-	go -C .ci/vulnmod build -o $(CURDIR)/bin/govulncheck golang.org/x/vuln/cmd/govulncheck
+	go -C .ci/modules/govulncheck build -o $(CURDIR)/bin/govulncheck golang.org/x/vuln/cmd/govulncheck
 	bin/govulncheck ./cmd/...
 	bin/govulncheck -C kubernetes ./cmd/...
 
 .PHONY: docs
 docs: ## regenerate the reference pages and the spec schema from the code
-	@.ci/docs -update
+	@.ci/check/docs -update
 
 .PHONY: site
 site:
-	@.ci/site
+	@.ci/check/site
 
 # --- Tests for each commit
 
 .PHONY: test
 test: deps ## run the in-process tests, and a smoke set on real Redis and Sentinel
 	@go build ./... # so that the compiler does not starve the first tests
-	.ci/suite
+	.ci/test/suite
 
 # These test size limits, and take minutes with the race detector.
 SIZE_TESTS := ^Test(LargePlans|Oversized(Step|Goal|NewGroup)|FileBackend)
@@ -117,12 +117,12 @@ SIZE_TESTS := ^Test(LargePlans|Oversized(Step|Goal|NewGroup)|FileBackend)
 .PHONY: test-race
 test-race:
 	@.ci/install integration
-	@.ci/suite -race -skip '$(SIZE_TESTS)' $$(grep -rlE --include='*.go' --exclude='*_test.go' '^\s*go [a-z]|\.Go\(' . | \
-		xargs dirname | sort -u | grep -xFf <(.ci/suite -packages) | grep -v '^./e2e/sim')
+	@.ci/test/suite -race -skip '$(SIZE_TESTS)' $$(grep -rlE --include='*.go' --exclude='*_test.go' '^\s*go [a-z]|\.Go\(' . | \
+		xargs dirname | sort -u | grep -xFf <(.ci/test/suite -packages) | grep -v '^./e2e/sim')
 
 .PHONY: test-sim
 test-sim:
-	.ci/suite -tag sim -timeout 90m
+	.ci/test/suite -tag sim -timeout 90m
 	go run ./e2e/sim/simulate --seeds 18 --first 13 # TestSeeds has run the first 12
 	go run ./e2e/sim/simulate --seeds 4 --topology cluster
 	go run ./e2e/sim/simulate --seeds 10 --topology synchronous
@@ -131,32 +131,32 @@ test-sim:
 test-integration: test-fleets test-long test-engines
 
 test-fleets:
-	.ci/loopback -tag integration
+	.ci/test/loopback -tag integration
 
 test-long: old-binaries
-	.ci/loopback -tag long -marked ci
+	.ci/test/loopback -tag long -marked ci
 
 test-engines:
 	.ci/engines redis-6.2.6 valkey-9.1.0
 
-# These need only an API server and the operator, which .ci/kubernetes installs and builds.
+# These need only an API server and the operator, which .ci/test/kubernetes installs and builds.
 OPERATOR_TESTS := go -C kubernetes test -count=1 -p 1 -timeout 30m -tags e2e ./store ./scale
 
 .PHONY: test-system test-machines test-kubernetes-short
 test-system: test-machines test-kubernetes-short
 
 test-machines: images
-	FAULTS=6 .ci/machines -marked ci
+	FAULTS=6 .ci/test/machines -marked ci
 
 test-kubernetes-short:
-	.ci/kubernetes -marked kubernetes
+	.ci/test/kubernetes -marked kubernetes
 	$(OPERATOR_TESTS) -skip TestManyResources
 
 # The long builds, so that they do not take the CPU from tests that run at the same time.
 .PHONY: test-setup
 test-setup test-machines: IMAGES := bookworm bookworm/none
 test-setup: build images old-binaries
-	.ci/kubernetes --build
+	.ci/test/kubernetes --build
 
 # --- Long tests on loopback addresses
 
@@ -192,57 +192,57 @@ test-newest: binary
 .PHONY: test-deploy test-defaults test-grow test-adopt
 test-deploy: IMAGES := bookworm/none trixie/none
 test-deploy: images
-	.ci/machines -v -parallel 1 ./e2e/machines/deploy
+	.ci/test/machines -v -parallel 1 ./e2e/machines/deploy
 
 test-defaults: IMAGES := bookworm/none
 test-defaults: images
-	.ci/machines -v -run '^TestDefaults' ./e2e/machines/deploy
+	.ci/test/machines -v -run '^TestDefaults' ./e2e/machines/deploy
 
 test-grow test-adopt test-linearizable: IMAGES := bookworm
 test-grow: images
-	.ci/machines -v -run '^TestGrow$$' ./e2e/machines/deploy
+	.ci/test/machines -v -run '^TestGrow$$' ./e2e/machines/deploy
 
 test-adopt: images
 	@command -v haproxy >/dev/null || .ci/install clients
-	.ci/machines -v -run '^TestDeployments$$' ./e2e/machines/adopt
+	.ci/test/machines -v -run '^TestDeployments$$' ./e2e/machines/adopt
 
 .PHONY: test-linearizable
 test-linearizable: images
 	@.ci/engines --fetch redis-7.4.7 redis-8.8.0 valkey-9.1.0
 	@FAULTS=$(or $(call given,FAULTS),50) SEED=$(call given,SEED) PARALLEL=$(PARALLEL) \
-		.ci/machines -v -timeout 240m -run '^TestLinearizable$$' ./e2e/machines/linearizable
+		.ci/test/machines -v -timeout 240m -run '^TestLinearizable$$' ./e2e/machines/linearizable
 
 .PHONY: chaos
 chaos:
 	@mkdir -p dist
 	@rm -f dist/power.* dist/consul.* dist/chaos.*
 	@status=0; SEED=$(SEED) FAULTS=$(FAULTS) $(if $(KINDS),KINDS='$(KINDS)') CHAOS_DIR=$(CURDIR)/dist \
-		.ci/machines $(if $(KINDS),-run '^TestChaos$$') ./e2e/machines/chaos || status=$$?; \
+		.ci/test/machines $(if $(KINDS),-run '^TestChaos$$') ./e2e/machines/chaos || status=$$?; \
 		for table in power consul chaos; do if [[ -e dist/$$table.txt ]]; then echo; cat dist/$$table.txt; fi; done; exit $$status
 
 .PHONY: test-cgroups
 test-cgroups: binary
 	@for set in vm machines kubernetes; do .ci/install $$set; done
-	@REDFLEET_BINARY=$(abspath $(BINARY)) .ci/suite -tag long -v -timeout 30m ./e2e/loopback/cgroups
-	@.ci/suite -tag e2e -v -timeout 60m ./e2e/machines/cgroupv2
+	@REDFLEET_BINARY=$(abspath $(BINARY)) .ci/test/suite -tag long -v -timeout 30m ./e2e/loopback/cgroups
+	@.ci/test/suite -tag e2e -v -timeout 60m ./e2e/machines/cgroupv2
 
 .PHONY: e2e-matrix
 e2e-matrix:
 	@.ci/engines --fetch redis-8.8.0 valkey-9.1.0
-	@.ci/machines -v ./e2e/machines/matrix
+	@.ci/test/machines -v ./e2e/machines/matrix
 
 .PHONY: vagrant-test
 vagrant-test:
 	@[[ $$(id -u) == 0 ]] || \
 		{ echo "make vagrant-test needs root for namespaces, mounts and cgroups. Run: sudo -E make vagrant-test" >&2; exit 1; }
 	@.ci/install vagrant
-	@REDFLEET_BOX_FILE=$$(go run ./vagrant/box) .ci/machines -v ./e2e/machines/vagrant
+	@REDFLEET_BOX_FILE=$$(go run ./vagrant/box) .ci/test/machines -v ./e2e/machines/vagrant
 
 .PHONY: test-kubernetes
 test-kubernetes:
-	.ci/kubernetes --build
+	.ci/test/kubernetes --build
 	$(OPERATOR_TESTS) -v
-	CLUSTERS=$(or $(CLUSTERS),2) .ci/kubernetes
+	CLUSTERS=$(or $(CLUSTERS),2) .ci/test/kubernetes
 
 # --- Simulation and other campaigns
 
@@ -255,14 +255,14 @@ sim-bugs:
 	@go run ./e2e/sim/simulate --bugs --seeds 2000
 
 sim-cuts:
-	@GOMAXPROCS=1 GODEBUG=asyncpreemptoff=1 GOGC=400 .ci/suite -tag cuts -v -timeout 60m
+	@GOMAXPROCS=1 GODEBUG=asyncpreemptoff=1 GOGC=400 .ci/test/suite -tag cuts -v -timeout 60m
 
 test-overlap:
 	@go run ./e2e/sim/simulate --topology overlap --cells '$(value CELLS)'
 
 .PHONY: fuzz
 fuzz:
-	@.ci/fuzz
+	@.ci/test/fuzz
 
 .PHONY: mutants
 mutants:
@@ -296,7 +296,7 @@ BENCHMARKS := bringup crash clients footprint fleet masters cluster proxy proxy-
 bench: $(BENCHMARKS:%=bench-%)
 
 bench-node-loss:
-	@.ci/machines -v -run '^TestNodeLoss$$' ./e2e/machines/loss
+	@.ci/test/machines -v -run '^TestNodeLoss$$' ./e2e/machines/loss
 
 bench-page: deps consul
 	@REDFLEET_PAGE_AGENTS=$(or $(AGENTS),200) $(FULL) -run '^TestPageLong$$' ./e2e/bench
@@ -313,7 +313,7 @@ deps-%:
 binary: $(if $(REDFLEET_BINARY),,build)
 
 consul:
-	@.ci/consul
+	@.ci/fetch/consul
 
 # Built beforehand, because that takes longer than a test may.
 .PHONY: images old-binaries
@@ -322,7 +322,7 @@ images: consul
 	@go run ./e2e/harness/images $(IMAGES)
 
 old-binaries:
-	@.ci/old-binary 750db84f
+	@.ci/fetch/old-binary 750db84f
 
 .PHONY: clean
 clean: ## remove bin/ and dist/

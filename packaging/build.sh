@@ -52,7 +52,7 @@ build() { # build OS ARCH FILE
 # package builds a .deb or an .rpm, and replaces older ones for the same architecture.
 package() {
   local name
-  .ci/nfpm "$STAGE/nfpm"
+  .ci/fetch/nfpm "$STAGE/nfpm"
   "$STAGE/nfpm" package --config packaging/nfpm.yaml --packager "$1" --target "$STAGE/out/" >"$STAGE/log" || {
     cat "$STAGE/log" >&2
     return 1

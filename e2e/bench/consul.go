@@ -23,10 +23,10 @@ type consulAgent struct {
 	begin func() (*daemon, error)
 }
 
-// startConsul starts the binary from .ci/consul and waits until it accepts writes. If data is
+// startConsul starts the binary from .ci/fetch/consul and waits until it accepts writes. If data is
 // empty, nothing survives a restart.
 func startConsul(ctx context.Context, dir, data string) (*consulAgent, error) {
-	out, err := command(ctx, ".ci/consul")
+	out, err := command(ctx, ".ci/fetch/consul")
 	if err != nil {
 		return nil, err
 	}

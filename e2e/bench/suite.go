@@ -105,7 +105,7 @@ func readExceptions(text string) map[string]exceptions {
 
 // copySuite makes a writable copy of the suite and appends client.tcl to its client.
 func copySuite(ctx context.Context, dir string) error {
-	source, err := command(ctx, ".ci/redis-suite")
+	source, err := command(ctx, ".ci/fetch/redis-suite")
 	if err != nil {
 		return err
 	}

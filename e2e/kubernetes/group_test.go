@@ -101,7 +101,7 @@ func (g *group) kubectl(format string, args ...any) string {
 	return kubectl(g.t, "--namespace=%s %s", g.namespace, fmt.Sprintf(format, args...))
 }
 
-// plugin runs kubectl-redfleet, which .ci/kubernetes builds.
+// plugin runs kubectl-redfleet, which .ci/test/kubernetes builds.
 func (g *group) plugin(format string, args ...any) (string, error) {
 	line := fmt.Sprintf("../../bin/kubectl-redfleet --namespace=%s %s", g.namespace, fmt.Sprintf(format, args...))
 	cmd, err := cluster.Command(g.t.Context(), strings.Fields(line)...)

@@ -17,7 +17,7 @@ import (
 // timeout limits every wait. It is far above the goals, so that a slow host does not fail a test.
 const timeout = 3 * time.Minute
 
-// image is the name under which .ci/kubernetes builds redfleet's image.
+// image is the name under which .ci/test/kubernetes builds redfleet's image.
 const image = "localhost/redfleet:test"
 
 // cluster is set once, by TestMain.
@@ -40,7 +40,7 @@ func installOperator() error {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := cluster.Load(ctx, "../../dist/redfleet-image.tar"); err != nil {
-		return fmt.Errorf("loading the image that .ci/kubernetes builds: %w", err)
+		return fmt.Errorf("loading the image that .ci/test/kubernetes builds: %w", err)
 	}
 	// A cluster that was kept running may have an operator with an older image.
 	if _, err := cluster.Kubectl(ctx, "--namespace=redfleet", "delete", "pods", "--all"); err != nil {

@@ -20,7 +20,7 @@ type SeedReport struct {
 
 // TempRoot returns an in-memory directory if available, or "" for the system default.
 func TempRoot() string {
-	if dir := os.Getenv("REDFLEET_TMPFS"); dir != "" { // .ci/suite removes it, even after an interruption
+	if dir := os.Getenv("REDFLEET_TMPFS"); dir != "" { // .ci/test/suite removes it, even after an interruption
 		return dir
 	}
 	if info, err := os.Stat("/dev/shm"); err == nil && info.IsDir() {

@@ -33,7 +33,7 @@
 // Copy the newest fleet.toml to a new directory in testdata, and add the release's new settings. If it stores something
 // new, extend capture to produce it. Then run, in this directory:
 //
-//	./capture VERSION "$(../../.ci/old-binary COMMIT)" && ./capture-secrets VERSION COMMIT
+//	./capture VERSION "$(../../.ci/fetch/old-binary COMMIT)" && ./capture-secrets VERSION COMMIT
 //
 // This needs jq, curl, ip, Redis and user namespaces. The tests find the new directory, and fail on any key or file that
 // they do not open.

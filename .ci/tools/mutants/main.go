@@ -15,7 +15,7 @@
 //	mutants -list            print the names without testing
 //	mutants -depth sim       show what the tests of one depth catch
 //
-// The run fails if a mutant survives, unless .ci/mutants.equivalent explains why no test can detect
+// The run fails if a mutant survives, unless .ci/tools/mutants/equivalent.txt explains why no test can detect
 // it.
 package main
 
@@ -80,7 +80,7 @@ func runTargets(ctx context.Context, w io.Writer, o options, root string, all []
 	if err != nil {
 		return err
 	}
-	equivalent, err := readEquivalent(filepath.Join(root, ".ci", "mutants.equivalent"))
+	equivalent, err := readEquivalent(filepath.Join(root, ".ci", "tools", "mutants", "equivalent.txt"))
 	if err != nil {
 		return err
 	}

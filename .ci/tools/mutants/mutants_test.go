@@ -105,7 +105,7 @@ func module(t *testing.T, test, equivalent string) string {
 	root := t.TempDir()
 	for name, text := range map[string]string{
 		"go.mod": "module example.test/m\n\ngo 1.24\n", "guard/guard.go": guards, "guard/guard_test.go": test,
-		".ci/mutants.equivalent": "# none but these\n" + equivalent,
+		".ci/tools/mutants/equivalent.txt": "# none but these\n" + equivalent,
 	} {
 		file := filepath.Join(root, name)
 		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {

@@ -83,15 +83,15 @@ func workflowCommands(t *testing.T) (commands []string) {
 		switch words := strings.Fields(commands[i]); {
 		case len(words) > 0 && words[0] == "make":
 			commands = append(commands, strings.Split(output(t, "make", append(words[1:], "--dry-run")...), "\n")...)
-		case slices.Equal(words, []string{".ci/check"}):
-			commands = append(commands, strings.Split(read(t, ".ci/check"), "\n")...)
+		case slices.Equal(words, []string{".ci/check/all"}):
+			commands = append(commands, strings.Split(read(t, ".ci/check/all"), "\n")...)
 		}
 	}
 	return commands
 }
 
 var (
-	testCommand = regexp.MustCompile(`(?:\.ci/(suite|loopback|machines|kubernetes)|go -C (\S+) test)((?: [^;|]*)?)(?:$|[;|])`)
+	testCommand = regexp.MustCompile(`(?:\.ci/test/(suite|loopback|machines|kubernetes)|go -C (\S+) test)((?: [^;|]*)?)(?:$|[;|])`)
 	testFilter  = regexp.MustCompile(` -(run|skip|marked|packages|race)\b|\$`)
 	testTag     = regexp.MustCompile(` -tags? (\w+)`)
 )

@@ -24,4 +24,4 @@ runs:
         path: |
           ~/.cache/redfleet/consul-*
           ~/.cache/redfleet/golangci-lint-*
-        key: tools-${{ github.job }}-${{ matrix.target }}-${{ hashFiles('.ci/consulmod/go.sum', '.ci/lintmod/go.sum') }}
+        key: tools-${{ github.job }}-${{ matrix.target }}-${{ hashFiles('.ci/modules/consul/go.sum', '.ci/modules/golangci-lint/go.sum') }}

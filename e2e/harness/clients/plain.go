@@ -30,7 +30,7 @@ func BuildPlain(ctx context.Context, root, dir, client, password string) (*Progr
 	p := &Program{dir: filepath.Join(dir, client), env: []string{"REDIS_PASSWORD=" + password}}
 	library := client
 	if client == newPython {
-		path, err := command(ctx, root, ".ci/redis-py")
+		path, err := command(ctx, root, ".ci/fetch/redis-py")
 		if err != nil {
 			return nil, err
 		}

@@ -107,7 +107,7 @@ func (p *Program) build(ctx context.Context, root string, k kind, code string) e
 			}
 		}
 	case ".mjs":
-		modules, err := command(ctx, root, ".ci/node-clients")
+		modules, err := command(ctx, root, ".ci/fetch/node-clients")
 		if err != nil {
 			return err
 		}

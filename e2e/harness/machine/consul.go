@@ -107,7 +107,7 @@ func consulLeader(ctx context.Context, client *http.Client, addr string) (string
 	return leader, nil
 }
 
-// ConsulBinary returns the path printed by .ci/consul. The first call builds the binary, which
+// ConsulBinary returns the path printed by .ci/fetch/consul. The first call builds the binary, which
 // takes minutes.
 func ConsulBinary(ctx context.Context) (string, error) {
 	dir, err := os.Getwd()
@@ -115,7 +115,7 @@ func ConsulBinary(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for ; ; dir = filepath.Dir(dir) {
-		script := filepath.Join(dir, ".ci", "consul")
+		script := filepath.Join(dir, ".ci", "fetch", "consul")
 		if _, err := os.Stat(script); err == nil {
 			out, err := exec.CommandContext(ctx, script).Output()
 			if err != nil {
@@ -124,7 +124,8 @@ func ConsulBinary(ctx context.Context) (string, error) {
 			return strings.TrimSpace(string(out)), nil
 		}
 		if dir == filepath.Dir(dir) {
-			return "", errors.New("no Consul for the nodes: .ci/consul is not above the working directory; name a binary in Options.Consul")
+			return "", errors.New("no Consul for the nodes: .ci/fetch/consul is not above the working directory; " +
+				"name a binary in Options.Consul")
 		}
 	}
 }

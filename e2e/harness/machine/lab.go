@@ -34,7 +34,7 @@ type Options struct {
 	Engines Engines
 	// Packages lists extra packages for the base image.
 	Packages []string
-	// Consul is the nodes' Consul binary. The default comes from .ci/consul.
+	// Consul is the nodes' Consul binary. The default comes from .ci/fetch/consul.
 	Consul string
 	// ConsulServers is how many of the first nodes are Consul servers. The default is 3.
 	ConsulServers int

@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
-// PackageVariable is the environment variable for a prebuilt package. .ci/machines sets it.
+// PackageVariable is the environment variable for a prebuilt package. .ci/test/machines sets it.
 const PackageVariable = "REDFLEET_DEB"
 
 // packagePath is the package's path on a node.

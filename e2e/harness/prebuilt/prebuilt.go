@@ -7,7 +7,7 @@ import (
 	"os/exec"
 )
 
-// Install puts the binary at path. It copies the one that REDFLEET_BINARY names, which .ci/loopback sets, and builds
+// Install puts the binary at path. It copies the one that REDFLEET_BINARY names, which .ci/test/loopback sets, and builds
 // one otherwise.
 func Install(path string) error {
 	cmd := exec.Command("go", "build", "-o", path, "github.com/redfleet/redfleet/cmd/redfleet")

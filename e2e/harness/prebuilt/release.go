@@ -13,7 +13,7 @@ const LastRelease = "750db84f"
 // because other tests may need the CPU meanwhile.
 func Release(t *testing.T) string {
 	t.Helper()
-	const script = `exec nice -n 19 "$(git rev-parse --show-toplevel)/.ci/old-binary" "$1"`
+	const script = `exec nice -n 19 "$(git rev-parse --show-toplevel)/.ci/fetch/old-binary" "$1"`
 	build := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", LastRelease)
 	build.Stderr = t.Output()
 	path, err := build.Output()

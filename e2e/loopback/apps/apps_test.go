@@ -49,9 +49,9 @@ type control map[[2]string]result
 func installApplications(t *testing.T) []application {
 	programs := t.TempDir()
 	errtest.Must(t, os.CopyFS(programs, os.DirFS("programs")))
-	modules := fleettest.Output(t, "../../../.ci/node-clients", "e2e/loopback/apps/programs")
+	modules := fleettest.Output(t, "../../../.ci/fetch/node-clients", "e2e/loopback/apps/programs")
 	errtest.Must(t, os.Symlink(modules, filepath.Join(programs, "node_modules")))
-	return applications(programs, filepath.Join(fleettest.Output(t, "../../../.ci/python-apps"), "python"))
+	return applications(programs, filepath.Join(fleettest.Output(t, "../../../.ci/fetch/python-apps"), "python"))
 }
 
 //suite:ci

@@ -25,7 +25,7 @@ func TestDashboardsLong(t *testing.T) {
 node_prefix "" { policy = "read" }
 agent_prefix "" { policy = "read" }`)
 	static := startPrometheus(t, "prometheus", "scrape-static.yml", addresses...)
-	byConsul := startPrometheus(t, fleettest.Output(t, root+"/.ci/prometheus"), "scrape.yml",
+	byConsul := startPrometheus(t, fleettest.Output(t, root+"/.ci/fetch/prometheus"), "scrape.yml",
 		append(addresses, "127.0.0.1:8500", s.consul.Addr, "# authorization", "authorization", "/etc/prometheus/consul.token", token)...)
 	s.waitDiscovered(static)
 	s.waitDiscovered(byConsul)

@@ -2,5 +2,5 @@
 // configurations, Grafana dashboard queries, and redis_exporter on the same servers.
 //
 // The exporter is github.com/oliver006/redis_exporter (MIT licence), at the version in
-// .ci/exportermod. Two of the dashboards come from its module. This package exports nothing.
+// .ci/modules/exporter. Two of the dashboards come from its module. This package exports nothing.
 package dashboards

@@ -30,7 +30,8 @@ const exporter = "github.com/oliver006/redis_exporter"
 
 func goForExporter(t *testing.T, args ...string) string {
 	t.Helper()
-	return fleettest.Output(t, "env", append([]string{"GOWORK=off", "CGO_ENABLED=0", "go", "-C", root + "/.ci/exportermod"}, args...)...)
+	return fleettest.Output(t, "env",
+		append([]string{"GOWORK=off", "CGO_ENABLED=0", "go", "-C", root + "/.ci/modules/exporter"}, args...)...)
 }
 
 // exporterModule returns the exporter's source directory.

@@ -35,7 +35,7 @@ func TestChangeManyGroupsLong(t *testing.T) {
 	} else {
 		groups, nodes, maximum, limit = 50, 30, 10, 12*time.Minute
 		// Real nodes each have a disk. On a shared one, the fsyncs of 30 agents stall this process, and so its switchovers.
-		t.Setenv("TMPDIR", cmp.Or(os.Getenv("REDFLEET_TMPFS"), os.TempDir())) // .ci/suite provides it
+		t.Setenv("TMPDIR", cmp.Or(os.Getenv("REDFLEET_TMPFS"), os.TempDir())) // .ci/test/suite provides it
 	}
 	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: manySpec(f, groups, nodes, nil)})

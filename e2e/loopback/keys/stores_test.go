@@ -25,7 +25,8 @@ import (
 func (s *site) startVault() (address string, post func(path string, body any) map[string]any) {
 	s.t.Helper()
 	listen := fmt.Sprint(s.Host(8), ":", redistest.FreePort(s.t, s.Host(8)))
-	cmd := exec.Command(fleettest.Output(s.t, "../../../.ci/vault"), "server", "-dev", "-dev-no-store-token", "-dev-root-token-id=root", "-dev-listen-address="+listen)
+	cmd := exec.Command(fleettest.Output(s.t, "../../../.ci/fetch/vault"),
+		"server", "-dev", "-dev-no-store-token", "-dev-root-token-id=root", "-dev-listen-address="+listen)
 	cmd.Env = []string{"HOME=" + s.t.TempDir(), "PATH=" + os.Getenv("PATH")}
 	fleettest.StartProcess(s.t, cmd)
 	address = "http://" + listen

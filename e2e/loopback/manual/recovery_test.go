@@ -56,7 +56,7 @@ func serving(t *testing.T, title string) *shop {
 // servingOnConsul is like serving, for recipes that use the consul command.
 func servingOnConsul(t *testing.T, title string) *shop {
 	s := newShop(t, consultest.StartReal(t))
-	s.addToPath(fleettest.Output(t, filepath.Join(root, ".ci", "consul")))
+	s.addToPath(fleettest.Output(t, filepath.Join(root, ".ci", "fetch", "consul")))
 	s.serve()
 	s.open(recoveryPage, title)
 	return s

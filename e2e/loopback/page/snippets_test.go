@@ -76,7 +76,7 @@ func (s *site) runSnippets(user, password string, vias ...string) {
 	dir := filepath.Join(s.WorkDir, "main-"+user)
 	root, err := filepath.Abs("../../..")
 	errtest.Must(s.t, err)
-	modules := fleettest.Exec(exec.CommandContext(s.t.Context(), filepath.Join(root, ".ci/node-clients"))).Must(s.t)
+	modules := fleettest.Exec(exec.CommandContext(s.t.Context(), filepath.Join(root, ".ci/fetch/node-clients"))).Must(s.t)
 	errtest.Must(s.t, os.Symlink(strings.TrimSpace(modules), filepath.Join(dir, "node_modules")))
 	for _, name := range []string{"go.mod", "go.sum"} {
 		errtest.Must(s.t, os.Symlink(filepath.Join(root, "e2e/harness/clients/gomod", name), filepath.Join(dir, name)))

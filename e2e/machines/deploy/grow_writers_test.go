@@ -62,7 +62,7 @@ func (s *site) runGoWriter(name, address string, stopped *atomic.Bool) writer {
 
 // whileWriting calls do while go-redis and redis-py clients write through the proxies.
 func (s *site) whileWriting(prefix string, do func()) []writer {
-	library, err := exec.Command("../../../.ci/redis-py").Output()
+	library, err := exec.Command("../../../.ci/fetch/redis-py").Output()
 	errtest.Must(s.t, err)
 	script, err := filepath.Abs("testdata/writers.py")
 	errtest.Must(s.t, err)

@@ -56,7 +56,7 @@ func removeOld(t testing.TB) string {
 	t.Helper()
 	mod, err := exec.CommandContext(t.Context(), "go", "env", "GOMOD").Output()
 	errtest.Must(t, err)
-	fetch := exec.CommandContext(t.Context(), filepath.Join(filepath.Dir(string(mod)), ".ci", "seaweedfs"))
+	fetch := exec.CommandContext(t.Context(), filepath.Join(filepath.Dir(string(mod)), ".ci", "fetch", "seaweedfs"))
 	fetch.Stderr = os.Stderr
 	path, err := fetch.Output()
 	errtest.Must(t, err)

@@ -24,7 +24,7 @@ import (
 // HTTP address (host:port) once it accepts writes. With extra HCL configuration, such as for ACLs,
 // it only waits for a response.
 //
-// It uses the consul binary on PATH, or else the one built by .ci/consul. If neither is available,
+// It uses the consul binary on PATH, or else the one built by .ci/fetch/consul. If neither is available,
 // the test fails rather than being skipped.
 func StartReal(t testing.TB, hcl ...string) (addr string) {
 	t.Helper()
@@ -64,13 +64,13 @@ func findBinary(t testing.TB) string {
 	}
 	root, err := moduleRoot()
 	if err != nil {
-		t.Fatalf("looking for .ci/consul: %v", err)
+		t.Fatalf("looking for .ci/fetch/consul: %v", err)
 	}
 	var out, progress bytes.Buffer
-	cmd := exec.CommandContext(t.Context(), filepath.Join(root, ".ci", "consul"))
+	cmd := exec.CommandContext(t.Context(), filepath.Join(root, ".ci", "fetch", "consul"))
 	cmd.Stdout, cmd.Stderr = &out, &progress
 	if err := cmd.Run(); err != nil {
-		t.Fatalf("no consul on PATH and .ci/consul could not build one: %v\n%s", err, progress.Bytes())
+		t.Fatalf("no consul on PATH and .ci/fetch/consul could not build one: %v\n%s", err, progress.Bytes())
 	}
 	return strings.TrimSpace(out.String())
 }

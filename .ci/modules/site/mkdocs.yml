@@ -1,8 +1,8 @@
 # Settings for `make site`. hooks.py takes the navigation from docs/README.md.
 site_name: redfleet
 site_description: Highly available Redis and Valkey on your own hosts
-docs_dir: ../../docs
-site_dir: ../../dist/site
+docs_dir: ../../../docs
+site_dir: ../../../dist/site
 use_directory_urls: false # keeps the paths in <img> tags valid
 exclude_docs: "*.go"
 hooks: [hooks.py]
