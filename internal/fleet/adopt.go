@@ -66,7 +66,7 @@ type UnmanagedRedis struct {
 	MasterAuth string `json:"masterauth,omitempty"`
 	// MasterUser is masteruser, unless that is default. MasterAuth is then comparable with UnmanagedUser.Digests.
 	MasterUser string `json:"masteruser,omitempty"`
-	// Priority is the replica-priority. Agents up to 0.5.0 omit it.
+	// Priority is the replica-priority.
 	Priority int `json:"priority,omitempty"`
 	// Config holds the settings that differ from redfleet's defaults.
 	Config Directives `json:"config,omitempty"`

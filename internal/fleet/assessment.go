@@ -190,8 +190,7 @@ func (st State) WhyUnresponsive(node string) string {
 	return why
 }
 
-// HeartbeatInterval is how often an agent rewrites an unchanged report. Older versions treat a report as
-// lost after 4 minutes.
+// HeartbeatInterval is how often an agent rewrites an unchanged report.
 const HeartbeatInterval = 90 * time.Second
 
 const (

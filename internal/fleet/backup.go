@@ -144,7 +144,7 @@ func (b BackupSpec) Status(rec Group, now time.Time) *BackupStatus {
 		return nil
 	}
 	s := &BackupStatus{Backups: Backups{To: b.To}, Now: now}
-	from := rec.Since // if the store was never read: the leader may predate backups
+	from := rec.Since // if the store was never read
 	if rec.Backups != nil && rec.Backups.To == b.To {
 		s.Backups = *rec.Backups
 		from = s.Since

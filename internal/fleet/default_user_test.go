@@ -68,24 +68,13 @@ func TestDefaultUserStages(t *testing.T) {
 	}
 }
 
-func TestDefaultUserNeedsNewDaemons(t *testing.T) {
-	agent := Report{Node: "n1", KnowsTLS: true}
-	st := State{Reports: map[string]ReportRecord{"n1": {Report: agent}},
-		Proxies: map[string]ProxyRecord{"p1": {Alive: true, Report: ProxyReport{Groups: []ProxyGroup{{Group: "main"}}}}}}
-	check := func(rules, want string) {
-		t.Helper()
-		if got := st.CannotHaveUsers(restricted(rules)); !strings.Contains(got, want) || want == "" && got != "" {
-			t.Errorf("%s: %q, want %q", rules, got, want)
-		}
-	}
-	check("+@all", "")
-	check("+@all -keys", "the agent on n1 runs an older version")
-	agent.KnowsDefaultUser = true
-	st.Reports["n1"] = ReportRecord{Report: agent}
-	check("+@all -keys", "")
-	check("+@all -info", "proxy p1 runs an older version")
+func TestDefaultUserNeedsRedis7(t *testing.T) {
 	g := restricted("+@all -keys")
-	if g.EngineVersion = "6.2"; !strings.Contains(st.CannotHaveUsers(g), "Redis 6 is on n1") {
-		t.Error("Redis 6.2 is accepted")
+	if why := (State{}).CannotHaveUsers(g); why != "" {
+		t.Errorf("without an engine version: %q", why)
+	}
+	g.EngineVersion = "6.2"
+	if why := (State{}).CannotHaveUsers(g); !strings.Contains(why, "Redis 6 is on n1") {
+		t.Errorf("with Redis 6.2: %q", why)
 	}
 }

@@ -37,7 +37,7 @@ func (g GroupSpec) withDefaults(fleet string) GroupSpec {
 	setDefault(&g.Port, DefaultPort)
 	setDefault(&g.Service, fleet+"-"+g.Name)
 	g = g.WithLevel(cmp.Or(g.Durability, Fast)) // a stored spec names any other level
-	if g.OnDrift == OnDriftLeave {              // so that it equals a spec of version 0.1.0
+	if g.OnDrift == OnDriftLeave {              // these defaults are stored as ""
 		g.OnDrift = ""
 	}
 	if g.OnReplicaError == OnReplicaErrorExit {

@@ -80,9 +80,6 @@ func (r *Report) Engine(e EngineSpec) (version, problem string) {
 
 // Lacks returns why the node cannot run e even after fetching it, or "" if it can.
 func (r *Report) Lacks(e EngineSpec) string {
-	if e.Version != "" && !r.ReportsSettings() {
-		return "its agent runs version 0.1.0, which does not support engine versions; upgrade it"
-	}
 	if _, problem := r.Engine(e); e.Install == "" {
 		return problem
 	}

@@ -35,22 +35,6 @@ func TestLostAfterIsValidated(t *testing.T) {
 	}
 }
 
-func TestLostAfterNeedsNewAgents(t *testing.T) {
-	old, current := Report{Node: "n2"}, Report{Node: "n1", KnowsLostAfter: true}
-	state := State{Reports: map[string]ReportRecord{"n1": {Report: current}, "n2": {Report: old}}}
-	g := GroupSpec{Nodes: []string{"n1", "n3"}, Sentinel: SentinelSpec{Nodes: []string{"n1", "n2"}}}
-	if why := state.CannotDetectLoss(g) + (Group{}).CannotJoin(g, old); why != "" {
-		t.Errorf("without lost_after: %s", why)
-	}
-	g.Sentinel.LostAfter = Duration(time.Second)
-	if why := state.CannotDetectLoss(g); !strings.HasPrefix(why, "the agent on n2 is too old") {
-		t.Errorf("with lost_after: %q", why)
-	}
-	if (Group{}).CannotJoin(g, old) == "" || (Group{}).CannotJoin(g, current) != "" {
-		t.Error("exactly the node with the old agent must be refused")
-	}
-}
-
 func TestSynchronousLostAfterWarnsOfBusyMasters(t *testing.T) {
 	for lostAfter, warns := range map[time.Duration]bool{0: false, 600 * time.Millisecond: true, MaxBusy - 1: true, MaxBusy: false} {
 		var v validator

@@ -74,11 +74,8 @@ func (g GroupSpec) WithDirectives(all Directives) GroupSpec {
 // LacksModules returns why the node cannot load the modules, or "" if it can or has not reported.
 func (r *Report) LacksModules(modules []string) string {
 	missing := ModulesNotIn(modules, r.Modules)
-	switch {
-	case len(missing) == 0 || r.Node == "":
+	if len(missing) == 0 || r.Node == "" {
 		return ""
-	case !r.KnowsModules:
-		return "the agent on " + r.Node + " is too old for modules: upgrade it first"
 	}
 	return fmt.Sprintf("%s does not have the module %s: install %[2]s.so in its modules_dir, as an executable file",
 		r.Node, missing[0])

@@ -40,10 +40,9 @@ func TestJoinNeedsModules(t *testing.T) {
 		report Report
 		want   string
 	}{
-		{Report{Node: "n1"}, "too old for modules"},
-		{Report{Node: "n1", KnowsModules: true, Modules: []string{"redisbloom"}}, "n1 does not have the module rejson"},
-		{Report{Node: "spare", KnowsModules: true}, "spare does not have"},
-		{Report{Node: "n1", KnowsModules: true, Modules: []string{"rejson"}}, ""},
+		{Report{Node: "n1", Modules: []string{"redisbloom"}}, "n1 does not have the module rejson"},
+		{Report{Node: "spare"}, "spare does not have"},
+		{Report{Node: "n1", Modules: []string{"rejson"}}, ""},
 		{Report{Node: "n2"}, ""}, // only a sentinel
 	} {
 		if got := (Group{}).CannotJoin(g, c.report); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {

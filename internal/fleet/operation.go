@@ -77,9 +77,7 @@ const (
 	OperationForgetting OperationPhase = "forgetting"
 	// OperationSettling waits until all affected groups are verified.
 	OperationSettling OperationPhase = "settling"
-	// OperationRunning means in progress, for all kinds except OperationReplace. Other kinds must not use
-	// the three phases above: a 0.1.0 coordinator ignores the kind and would remove a node with an
-	// empty name. It does not know this phase and rejects the operation.
+	// OperationRunning means in progress, for all kinds except OperationReplace.
 	OperationRunning OperationPhase = "begun"
 	// OperationSteering waits until the sentinels prefer a switchover's target.
 	OperationSteering OperationPhase = "steering"
@@ -282,7 +280,7 @@ func (st State) Missed(op Operation) bool {
 }
 
 // PlannedFailover returns the event that a command records before a switchover. The new master's
-// agent then waits for the outcome. Older agents use it to explain the promotion.
+// agent then waits for the outcome.
 func PlannedFailover(at time.Time, who, verb, group, from string) Event {
 	return Event{At: at, Who: who, Group: group, Node: from, What: plannedBy, Code: CodeSwitchoverRequested,
 		Why: verb + ", by " + who}
@@ -305,7 +303,7 @@ type Move struct {
 	From  string `json:"from,omitempty"`
 	To    string `json:"to"`
 	Shard int    `json:"shard,omitempty"`
-	// ReplID is the replication ID that the promotion generated. Only agents record it, and older ones do not.
+	// ReplID is the replication ID that the promotion generated. Only agents record it.
 	ReplID string `json:"replid,omitempty"`
 }
 

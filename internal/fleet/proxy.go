@@ -69,10 +69,9 @@ type Route struct {
 	KeyEvents bool `json:"key_events,omitempty"`
 	// Synchronous makes the proxy hold each reply until the group's in-sync set has the data.
 	Synchronous bool `json:"synchronous,omitempty"`
-	// NodeTimeout is a cluster's node timeout. It is zero if the leader is of release 0.5.0 or earlier.
+	// NodeTimeout is a cluster's node timeout.
 	NodeTimeout Duration `json:"node_timeout,omitempty"`
-	// Zones maps the servers' nodes to their zones, or to "" if they have none. It lacks the nodes that have no report,
-	// and all nodes if the leader is of release 0.5.0 or earlier.
+	// Zones maps the servers' nodes to their zones, or to "" if they have none. It lacks the nodes that have no report.
 	Zones map[string]string `json:"zones,omitempty"`
 	// ProxyZones maps the proxies on Kubernetes to their zones.
 	ProxyZones map[string]string `json:"proxy_zones,omitempty"`
@@ -123,7 +122,7 @@ type ProxyReport struct {
 	Keyless bool `json:"keyless,omitempty"`
 	// KnowsDefaultUser is set if it supports Route.AvoidDefault.
 	KnowsDefaultUser bool `json:"knows_default_user,omitempty"`
-	// HoldsVirtual reports whether the host currently has Virtual. Older proxies omit it.
+	// HoldsVirtual reports whether the host currently has Virtual.
 	HoldsVirtual *bool `json:"holds_virtual,omitempty"`
 	// DeletedBinary is set if its binary was deleted or replaced after it started.
 	DeletedBinary bool `json:"deleted_binary,omitempty"`
@@ -191,9 +190,9 @@ type ProxyGroup struct {
 	Why     string `json:"why,omitempty"`
 	// Keys lists the public fleet keys from which the proxy's keys for this group were derived.
 	Keys []string `json:"keys,omitempty"`
-	// Certificates is the Certificates.Changed of its route. It is 0 without TLS, and in the reports of 0.3.0 and earlier.
+	// Certificates is the Certificates.Changed of its route. It is 0 without TLS.
 	Certificates int `json:"certificates,omitempty"`
-	// AvoidDefault is the Route.AvoidDefault of its route. It is nil in the reports of 0.4.0 and earlier.
+	// AvoidDefault is the Route.AvoidDefault of its route.
 	AvoidDefault *bool `json:"avoid_default,omitempty"`
 	// PlaintextClients lists some hosts whose connections the proxy would close when the group gets tls = "on".
 	PlaintextClients []string `json:"plaintext_clients,omitempty"`

@@ -40,7 +40,7 @@ func (st State) ProxyLockout(p ProxyGroup) string {
 		return ""
 	case p.LockedOut:
 		return p.Why
-	case p.State == RouteIdle: // older proxies do not report LockedOut
+	case p.State == RouteIdle: // it has not tried to log in yet
 		return st.missingLogin(p, users.Own)
 	}
 	return ""

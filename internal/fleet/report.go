@@ -37,7 +37,7 @@ type Report struct {
 	Problem string `json:"problem,omitempty"`
 	Code    Code   `json:"problem_code,omitempty"`
 	Zone    string `json:"zone,omitempty"`
-	// Cores and Memory (in bytes) describe the host. Agents without cluster support omit both.
+	// Cores and Memory (in bytes) describe the host.
 	Cores  int   `json:"cores,omitempty"`
 	Memory int64 `json:"memory,omitempty"`
 	// KnowsTLS is set if the agent supports TLS and users.
@@ -81,7 +81,7 @@ type Report struct {
 	KnowsFaultResponses bool `json:"knows_fault_responses,omitempty"`
 	// KnowsCutover is set if the agent supports InstanceGoal.Cutover.
 	KnowsCutover bool `json:"knows_cutover,omitempty"`
-	// Keys lists the agent's fleet keys by public key. Agents without rotation support omit it.
+	// Keys lists the agent's fleet keys by public key.
 	Keys []string `json:"keys,omitempty"`
 	// OwnKey is set if the agent has only node keys derived from Keys.
 	OwnKey bool `json:"own_key,omitempty"`
@@ -127,7 +127,7 @@ type InstanceReport struct {
 	// Under is an adopted instance's original unit. Moved is set once it runs under redfleet's.
 	Under string `json:"under,omitempty"`
 	Moved bool   `json:"moved,omitempty"`
-	// Movable is set together with Under if the agent restarts and reconfigures such an instance.
+	// Movable is set together with Under for a leader of 0.6.0, which otherwise does not move the instance.
 	Movable       bool            `json:"movable,omitempty"`
 	SecretVersion int             `json:"secret_version,omitempty"`
 	Dataset       *Dataset        `json:"dataset,omitempty"`
@@ -253,11 +253,11 @@ type RedisReport struct {
 	// rejects writes (MISCONF), and no server exits on SIGTERM (hazard D2).
 	AOFError  bool `json:"aof_error,omitempty"`
 	SaveError bool `json:"save_error,omitempty"`
-	// SaveStops is set if SaveError blocks writes on this server as master. Older agents omit it.
+	// SaveStops is set if SaveError blocks writes on this server as master.
 	SaveStops bool `json:"save_stops,omitempty"`
 	// Full is set while a master rejects writes with OOM.
 	Full *FullMemory `json:"full,omitempty"`
-	// NoClients is set while the server rejects connections at maxclients. Older agents set it only on a master.
+	// NoClients is set while the server rejects connections at maxclients.
 	NoClients bool `json:"no_clients,omitempty"`
 	// Barred are the ACL rules that keep a master's clients from writing (NOPERM).
 	Barred string `json:"barred,omitempty"`

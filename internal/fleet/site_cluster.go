@@ -29,8 +29,7 @@ func (s Site) FirstOf(index int) string {
 	return ""
 }
 
-// SiteShard replaces Whole and Holds in a cluster's SiteReport. An older coordinator would take those
-// of one shard for the whole cluster's.
+// SiteShard replaces Whole and Holds in a cluster's SiteReport.
 type SiteShard struct {
 	Whole bool     `json:"whole,omitempty"`
 	Holds SiteData `json:"holds"`

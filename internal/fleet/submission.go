@@ -17,8 +17,7 @@ type Submission struct {
 	// stopped waiting.
 	Term string `json:"term"`
 	By   string `json:"by"`
-	// From, To, Force and Within are a switchover's Node, To, Force and Within. Versions that
-	// predate roles read only these fields and drop a Submission without From.
+	// From, To, Force and Within are a switchover's Node, To, Force and Within.
 	From   string   `json:"from"`
 	To     string   `json:"to,omitempty"`
 	Force  []string `json:"force,omitempty"`

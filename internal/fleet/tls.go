@@ -188,32 +188,17 @@ func (v *validator) tls(path string, g GroupSpec) {
 // master.
 const NeedsNewer = " (tls and users need a newer coordinator)"
 
-// CannotJoin returns why a node cannot join a group that has or is getting a feature that needs a newer agent or engine, or "".
+// CannotJoin returns why a node's agent, engine or modules do not allow it to join the group, or "".
 func (g Group) CannotJoin(spec GroupSpec, r Report) string {
+	onlySentinel := slices.Contains(spec.Sentinel.Nodes, r.Node) && !slices.Contains(spec.Nodes, r.Node)
 	has := "TLS"
 	switch {
 	case r.Node == "":
 		return ""
-	case spec.CannotHaveSocket(r) != "":
-		return spec.CannotHaveSocket(r)
-	case r.LacksModules(spec.Modules) != "" &&
-		(slices.Contains(spec.Nodes, r.Node) || !slices.Contains(spec.Sentinel.Nodes, r.Node)):
+	case r.LacksModules(spec.Modules) != "" && !onlySentinel:
 		return r.LacksModules(spec.Modules)
-	case spec.Sentinel.LostAfter > 0 && !r.KnowsLostAfter:
-		return "the group has lost_after, and the agent on " + r.Node + " runs an older version: upgrade it first"
-	case (spec.DefaultRules() != nil || g.UserList.Default != nil || g.UserList.Open != "") && !r.KnowsDefaultUser:
-		return "the group has rules for the default user, and the agent on " + r.Node + " runs an older version: upgrade it first"
-	case spec.CannotRespondToFaults(r) != "":
-		return spec.CannotRespondToFaults(r)
 	case spec.WhyTooOld(r) != "":
 		return spec.WhyTooOld(r)
-	case spec.SecuresSite() && !r.KnowsSecureSite:
-		return NoSecureSite(r.Node)
-	case spec.IsSynchronous() && !r.KnowsSynchronous:
-		return "the group has synchronous durability, and the agent on " + r.Node + " runs an older version: upgrade it first"
-	case g.Adopted != nil && g.Adopted.SentinelPassword && !r.KnowsSentinelAccess:
-		return "the group has a separate sentinel password, and the agent on " + r.Node +
-			" runs an older version: upgrade it first"
 	case spec.IsSynchronous():
 		has = "synchronous durability"
 	case g.TLS.Certified() || spec.UsesTLS():
@@ -222,13 +207,8 @@ func (g Group) CannotJoin(spec GroupSpec, r Report) string {
 	default:
 		return ""
 	}
-	switch version, _ := r.Engine(spec.EngineSpec()); {
-	case !r.KnowsTLS:
-		return "the group has " + has + ", and the agent on " + r.Node + " runs an older version: upgrade it first"
-	case !HasUsers(version):
+	if version, _ := r.Engine(spec.EngineSpec()); !HasUsers(version) {
 		return "the group has " + has + ", so it needs Redis 7.0 or Valkey, but Redis 6 is on " + r.Node + ": upgrade it first"
-	case g.Adopted != nil && !r.KnowsSecureAdoption:
-		return "the group was adopted and has " + has + ", and the agent on " + r.Node + " runs an older version: upgrade it first"
 	}
 	return ""
 }

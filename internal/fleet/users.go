@@ -257,19 +257,14 @@ func (st State) CannotChangeUsers(g GroupSpec) string {
 
 // CannotHaveUsers returns why the group cannot have users according to the reports, or "".
 func (st State) CannotHaveUsers(g GroupSpec) string {
-	var older, old []string
+	var old []string
 	for _, node := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Nodes, g.Sentinel.Nodes)))) {
-		r, reports := st.Reports[node]
+		r := st.Reports[node]
 		if version, _ := r.Report.Engine(g.EngineSpec()); !HasUsers(cmp.Or(g.EngineVersion, version)) {
 			old = append(old, node)
 		}
-		if reports && r.Problem == "" && !r.Report.KnowsTLS {
-			older = append(older, node)
-		}
 	}
 	switch adopted := st.Groups[g.Name].Adopted; {
-	case len(older) > 0:
-		return "agents create the users, and the agent on " + strings.Join(older, ", ") + " runs an older version: upgrade it first"
 	case len(old) > 0:
 		return "users need Redis 7.0 or Valkey, but Redis 6 is on " + strings.Join(old, ", ") + ": upgrade the engine first"
 	case adopted.Sharing() != nil:
@@ -277,5 +272,5 @@ func (st State) CannotHaveUsers(g GroupSpec) string {
 	case adopted.Unmoved(g):
 		return "the users of an adopted group cannot change until all its instances have moved to redfleet's units"
 	}
-	return st.CannotRestrictDefault(g)
+	return ""
 }

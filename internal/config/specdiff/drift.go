@@ -82,18 +82,12 @@ func driftOutcome(g fleet.GroupSpec, kind fleet.Kind, d fleet.Drifted, set bool)
 }
 
 // onDrift records a change of on_drift, which needs no operation, and returns next without it.
-func (p *Plan) onDrift(state fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
+func (p *Plan) onDrift(old, next fleet.GroupSpec) fleet.GroupSpec {
 	l := Line{Group: next.Name, Nodes: nodesOf(next), Key: "on_drift", From: cmp.Or(old.OnDrift, fleet.OnDriftLeave),
 		To: cmp.Or(next.OnDrift, fleet.OnDriftLeave), Effect: Live, Reason: "the agents apply it immediately"}
 	next.OnDrift = old.OnDrift
 	if l.From == l.To {
 		return next
-	}
-	for _, node := range l.Nodes {
-		if r, reports := state.Reports[node]; reports && l.To == fleet.OnDriftRevert && !r.Report.ReportsSettings() {
-			p.refuse(next.Name, "on_drift = \"revert\" is not supported by the agent on "+node+", which runs version 0.1.0: upgrade it first")
-			return next
-		}
 	}
 	p.policies, p.Restated = append(p.policies, l), true
 	return next

@@ -13,23 +13,19 @@ import (
 // drifted setting.
 func TestOnDrift(t *testing.T) {
 	for name, tc := range map[string]struct {
-		policy, http string
-		again        []string
-		line, then   string
+		policy     string
+		again      []string
+		line, then string
 	}{
-		"as it is":        {fleet.OnDriftLeave, "a:1", nil, "", "kept; use --settings main to revert it|kept; use --settings main to revert it|kept until the sentinel restarts"},
-		"revert":          {fleet.OnDriftRevert, "a:1", nil, "main n1,n2,n3 on_drift: leave → revert (live)", "kept: why|the agent will revert it|the agent will revert it"},
-		"settings, again": {"", "a:1", []string{"main"}, "reapply settings", "reverted by this plan|reverted by this plan|kept until the sentinel restarts"},
-		"an old agent":    {fleet.OnDriftRevert, "", nil, "main (refused)", "kept; use --settings main to revert it|kept; use --settings main to revert it|kept until the sentinel restarts"},
+		"as it is":        {fleet.OnDriftLeave, nil, "", "kept; use --settings main to revert it|kept; use --settings main to revert it|kept until the sentinel restarts"},
+		"revert":          {fleet.OnDriftRevert, nil, "main n1,n2,n3 on_drift: leave → revert (live)", "kept: why|the agent will revert it|the agent will revert it"},
+		"settings, again": {"", []string{"main"}, "reapply settings", "reverted by this plan|reverted by this plan|kept until the sentinel restarts"},
 	} {
 		state := assesstest.Healthy(fleet.Sentinel, 3)
 		for _, g := range state.Goals {
 			for i := range g.Instances {
 				g.Instances[i].Engine, g.Instances[i].Service = fleet.EngineRedis, state.Spec.Spec.Groups[0].Service
 			}
-		}
-		for node := range state.Reports {
-			assesstest.Edit(state, node, func(r *fleet.ReportRecord) { r.Report.HTTP = tc.http })
 		}
 		server := assesstest.Redis(state, "n2")
 		server.ManualChanges, server.Redis.Drift = []fleet.Drifted{{Name: "hz", Is: "77", Want: "10", Left: "why"}}, []string{"hz", "timeout"}

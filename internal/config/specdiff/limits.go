@@ -85,8 +85,7 @@ func encodedSize(v any) int {
 
 func kibibytes(n int) int { return (n + 1023) >> 10 }
 
-// agentPorts refuses a group that needs an agent's own port and so could never start. Older agents
-// do not report their port.
+// agentPorts refuses a group that needs an agent's own port and so could never start.
 func (p *Plan) agentPorts(state fleet.State) {
 	groups := slices.Concat(p.Make, p.Remake)
 	for _, r := range p.Reshape {

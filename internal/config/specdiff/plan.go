@@ -83,7 +83,7 @@ func Compare(next fleet.Spec, state fleet.State, deployed map[string]fleet.Group
 		case (known || recorded) && neverServed(state, g.Name) && !adopting(state, g.Name):
 			p.correct(state, old, deployed, p.onBackup(old, p.onCertificates(old, g)))
 		case known:
-			p.compare(state, old, deployed, p.tls(state, old, p.site(state, old, p.onDrift(state, old, p.onBackup(old, p.onCertificates(old, p.users(state, old, g)))))))
+			p.compare(state, old, deployed, p.tls(state, old, p.site(state, old, p.onDrift(old, p.onBackup(old, p.onCertificates(old, p.users(state, old, g)))))))
 		case recorded && runs && deployedAs(is, g):
 			p.Keep, p.Restated = append(p.Keep, g), true
 		case recorded:
@@ -115,7 +115,6 @@ func Compare(next fleet.Spec, state fleet.State, deployed map[string]fleet.Group
 	p.Missing = missing(slices.Concat(p.Make, p.Remake), state)
 	p.agentPorts(state)
 	p.newWithTLS(state)
-	p.newWithSocket(state, now, next)
 	p.refuseOversized(now, next)
 	p.secureSites(state, next)
 	p.RefuseSynchronous(state, next, CannotBeSynchronous)

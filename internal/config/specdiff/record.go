@@ -47,8 +47,6 @@ func Record(old *fleet.SpecRecord, next fleet.Spec, p Plan, initial map[string]s
 			rec.InitialMaster[group] = node
 		}
 	}
-	markStandbys(&rec, created)
-	markSecured(&rec, created, initial)
 	for _, g := range created {
 		if g.Password.File == "" {
 			continue

@@ -39,31 +39,30 @@ func (s Set) cannotRoll(state, own fleet.State) (why []string) {
 // group, or "".
 func CannotRestart(state fleet.State, g fleet.GroupSpec) string {
 	why := cannotSwitchOver(state, g)
-	node, rep := unmovedServer(state, g, func(i fleet.InstanceReport) bool { return why != "" || !i.Movable })
-	switch {
-	case rep == nil:
-		return cmp.Or(why, CannotKeepMemory(state, g))
-	case why != "":
+	if why == "" {
+		return CannotKeepMemory(state, g)
+	}
+	if node, rep := unmovedServer(state, g); rep != nil {
 		return why + "; to move the adopted instances without a switchover, which interrupts clients, restart their units one at a " +
 			"time, such as " + rep.Under + " on " + node
 	}
-	return "the agent on " + node + " is too old to move " + string(rep.ID) + " from " + rep.Under + "; upgrade it"
+	return why
 }
 
 // cannotChange is CannotRestart for a restart with other settings or another engine, which could not be rolled back to
 // an adopted instance's original unit.
 func cannotChange(state fleet.State, g fleet.GroupSpec) string {
-	if node, rep := unmovedServer(state, g, func(fleet.InstanceReport) bool { return true }); rep != nil {
+	if node, rep := unmovedServer(state, g); rep != nil {
 		return "its server on " + node + " was adopted and still runs under " + rep.Under + "; " + fleet.MoveAdvice(g.Name)
 	}
 	return cannotSwitchOver(state, g)
 }
 
-// unmovedServer returns the first matching server of the group that runs under its original unit, or nil.
-func unmovedServer(state fleet.State, g fleet.GroupSpec, matches func(fleet.InstanceReport) bool) (node string, _ *fleet.InstanceReport) {
+// unmovedServer returns the first server of the group that runs under its original unit, or nil.
+func unmovedServer(state fleet.State, g fleet.GroupSpec) (node string, _ *fleet.InstanceReport) {
 	for _, node := range g.Nodes {
 		for _, i := range serversOf(state.Reports[node].Report, g.Name) {
-			if i.Under != "" && matches(i) {
+			if i.Under != "" {
 				return node, &i
 			}
 		}
@@ -87,12 +86,6 @@ func cannotSwitchOver(state fleet.State, g fleet.GroupSpec) string {
 		return fmt.Sprintf("a switchover could lose writes while down_after is below %s", switchover.ShortestDownAfter)
 	case least >= copies-1:
 		return "its master would refuse writes while a replica restarts; first lower its durability or min-replicas-to-write in a separate apply"
-	}
-	for _, node := range g.Nodes {
-		r, reported := state.Reports[node]
-		if reported && !r.Report.ReportsSettings() {
-			return "the agent on " + node + " runs version 0.1.0, which does not support rolling restarts; upgrade it"
-		}
 	}
 	return ""
 }

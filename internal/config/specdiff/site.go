@@ -21,8 +21,6 @@ func (p *Plan) site(state fleet.State, old, next fleet.GroupSpec) fleet.GroupSpe
 		p.refuse(next.Name, "[group.site] can be removed only at the active site; "+state.Dormant(next.Name))
 	case want != nil && want.Standby && is == nil:
 		p.refuse(next.Name, "a serving group must be recreated to become a standby: run redfleet group remove, then apply")
-	case want != nil && olderAgent(state, next) != "":
-		p.refuse(next.Name, "[group.site] is not supported by the agent on "+olderAgent(state, next)+", which runs version 0.1.0: upgrade it first")
 	case old.Site == nil && len(fleet.OpenOperations(state, next.Name, fleet.OperationScale, fleet.OperationReshard)) > 0:
 		p.refuse(next.Name, "[group.site] cannot be added during scaling or a slot move; see redfleet operations")
 	case old.Site == nil && next.Topology == fleet.Cluster && !old.SameSize(next): // its scaling would wait forever
@@ -50,30 +48,6 @@ func siteText(group string, s *fleet.SiteSpec) string {
 	return text + trustText(group, s.Trust)
 }
 
-func olderAgent(state fleet.State, g fleet.GroupSpec) string {
-	for _, node := range nodesOf(g) {
-		if r, reports := state.Reports[node]; reports && !r.Report.ReportsSettings() {
-			return node
-		}
-	}
-	return ""
-}
-
 func unmoved(rec fleet.Group) bool {
 	return rec.Adopted != nil && slices.ContainsFunc(rec.Adopted.Instances, func(i fleet.AdoptedInstance) bool { return !i.From.Moved })
-}
-
-// markStandbys stops a coordinator without site support from electing a master for a new standby.
-func markStandbys(rec *fleet.SpecRecord, created []fleet.GroupSpec) {
-	for _, g := range created {
-		if g.Site == nil || !g.Site.Standby {
-			continue
-		}
-		if rec.InitialMaster == nil {
-			rec.InitialMaster = map[string]string{}
-		}
-		if rec.InitialMaster[g.Name] == "" {
-			rec.InitialMaster[g.Name] = fleet.NoInitialMaster
-		}
-	}
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
-	"github.com/redfleet/redfleet/coordinator/elect"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
@@ -14,23 +13,21 @@ import (
 func TestChangesOfTheSite(t *testing.T) {
 	other := &fleet.SiteSpec{Servers: []string{"10.9.0.1"}}
 	for name, tc := range map[string]struct {
-		state         fleet.State
-		site          *fleet.SiteSpec
-		http, refused string
+		state   fleet.State
+		site    *fleet.SiteSpec
+		refused string
 	}{
-		"it gets one":           {assesstest.Healthy(fleet.Sentinel, 3), other, "a:1", ""},
-		"an old agent":          {assesstest.Healthy(fleet.Sentinel, 3), other, "", "version 0.1.0"},
-		"it becomes a standby":  {assesstest.Healthy(fleet.Sentinel, 3), &fleet.SiteSpec{Servers: other.Servers, Standby: true}, "a:1", "recreated to become a standby"},
-		"other servers":         {assesstest.AtSite(fleet.Site{Epoch: 1, State: fleet.SiteStandby}), other, "a:1", ""},
-		"the active one leaves": {assesstest.AtSite(fleet.Site{Epoch: 1, State: fleet.SiteActive}), nil, "a:1", ""},
-		"the standby leaves":    {assesstest.AtSite(fleet.Site{Epoch: 1, State: fleet.SiteStandby}), nil, "a:1", "only at the active site"},
+		"it gets one":           {assesstest.Healthy(fleet.Sentinel, 3), other, ""},
+		"it becomes a standby":  {assesstest.Healthy(fleet.Sentinel, 3), &fleet.SiteSpec{Servers: other.Servers, Standby: true}, "recreated to become a standby"},
+		"other servers":         {assesstest.AtSite(fleet.Site{Epoch: 1, State: fleet.SiteStandby}), other, ""},
+		"the active one leaves": {assesstest.AtSite(fleet.Site{Epoch: 1, State: fleet.SiteActive}), nil, ""},
+		"the standby leaves":    {assesstest.AtSite(fleet.Site{Epoch: 1, State: fleet.SiteStandby}), nil, "only at the active site"},
 	} {
 		state := tc.state
-		for node, g := range state.Goals {
+		for _, g := range state.Goals {
 			for i := range g.Instances {
 				g.Instances[i].Engine, g.Instances[i].Service = fleet.EngineRedis, state.Spec.Spec.Groups[0].Service
 			}
-			assesstest.Edit(state, node, func(r *fleet.ReportRecord) { r.Report.HTTP = tc.http })
 		}
 		next := state.Spec.Spec.WithDefaults()
 		next.Groups[0].Site = tc.site
@@ -44,9 +41,6 @@ func TestChangesOfTheSite(t *testing.T) {
 func TestAClusterGetsASiteApartFromScaling(t *testing.T) {
 	for more, refused := range []bool{false, true} {
 		state := assesstest.HealthyCluster(3, 3, 1)
-		for node := range state.Goals {
-			assesstest.Edit(state, node, func(r *fleet.ReportRecord) { r.Report.HTTP = "a:1" })
-		}
 		next := state.Spec.Spec.WithDefaults()
 		next.Groups[0].Site = &fleet.SiteSpec{Servers: []string{"10.9.0.1:6379"}}
 		next.Groups[0].Shards += more
@@ -57,9 +51,7 @@ func TestAClusterGetsASiteApartFromScaling(t *testing.T) {
 	}
 }
 
-// TestANewStandby checks that a new standby gets no master, whether or not the coordinator supports
-// sites.
-func TestANewStandby(t *testing.T) {
+func TestANewStandbyGetsNoMaster(t *testing.T) {
 	state := assesstest.Fresh(fleet.Sentinel, 3)
 	next := state.Spec.Spec.WithDefaults()
 	next.Groups[0].Site = &fleet.SiteSpec{Servers: []string{"10.9.0.1"}, Standby: true}
@@ -67,15 +59,7 @@ func TestANewStandby(t *testing.T) {
 	errtest.Must(t, err)
 	state.Spec = &rec
 	mint := func() string { return "id" }
-	assesstest.Edit(state, "n2", func(r *fleet.ReportRecord) { r.Report.HTTP = "" })
-	if p := plan.Next(state, mint); len(p.Create) > 0 {
-		t.Error("it is made on an agent of the first release")
-	}
-	assesstest.Edit(state, "n2", func(r *fleet.ReportRecord) { r.Report.HTTP = "a:1" })
 	g := next.Groups[0]
-	if d, err := elect.Initial(g, elect.Candidates(g, elect.Reports(state, g)), rec.InitialMaster[g.Name]); err == nil {
-		t.Errorf("an older coordinator elects %+v", d)
-	}
 	created := plan.Next(state, mint)
 	state.Groups = map[string]fleet.Group{g.Name: created.Create[0]}
 	then := plan.Next(state, mint)

@@ -2,32 +2,21 @@ package specdiff
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/pki"
 )
 
 // secureSites refuses to change the TLS mode of a group with a second site, because the sites cannot
-// switch together and could not fence each other in between. It also refuses agents that are too old.
+// switch together and could not fence each other in between.
 func (p *Plan) secureSites(state fleet.State, next fleet.Spec) {
 	for _, g := range next.Groups {
-		rec, nodes := state.Groups[g.Name], nodesOf(g)
+		rec := state.Groups[g.Name]
 		switches := rec.Phase == fleet.PhaseServing && cmp.Or(rec.TLS.Stage, fleet.TLSOff) != cmp.Or(g.TLS, fleet.TLSOff) ||
 			len(fleet.OpenOperations(state, g.Name, fleet.OperationTLS)) > 0
-		// The agents of a group that has left a pair keep its site state.
-		secures := g.SecuresSite() || g.Site != nil && rec.UserList.Own != fleet.NoOwnUsers ||
-			switches && g.UsesTLS() && state.Site(g.Name) != nil
-		older := slices.IndexFunc(nodes, func(node string) bool {
-			r, reports := state.Reports[node]
-			return reports && r.Problem == "" && !r.Report.KnowsSecureSite
-		})
-		switch {
-		case g.Site != nil && switches:
+		if g.Site != nil && switches {
 			p.refuse(g.Name, "tls cannot change while the spec has [group.site]; run redfleet group remove "+g.Name+
 				" at the standby site, complete the change at the active site without [group.site], then set up the standby again")
-		case secures && older >= 0:
-			p.refuse(g.Name, fleet.NoSecureSite(nodes[older]))
 		}
 	}
 }

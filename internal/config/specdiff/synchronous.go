@@ -32,14 +32,12 @@ func (p *Plan) RefuseSynchronous(state fleet.State, next fleet.Spec, why func(fl
 	}
 }
 
-// CannotBeSynchronous returns why the daemons or instances of a group cannot take on synchronous durability now, or "".
+// CannotBeSynchronous returns why the instances of a group cannot take on synchronous durability now, or "".
 func CannotBeSynchronous(state fleet.State, g fleet.GroupSpec) string {
 	rec, recorded := state.Groups[g.Name]
-	switch older := olderDaemon(state, g); {
+	switch {
 	case g.Durability != fleet.Synchronous:
 		return "this value of " + levelMarker + ` is reserved; remove it, and set durability = "synchronous"`
-	case older != "":
-		return synchronousNeeds + "a newer redfleet, and " + older + " is too old: upgrade it first"
 	case rec.Adopted.Sharing() != nil:
 		return synchronousNeeds + "sentinels that only redfleet manages; first run: redfleet adopt " + g.Name + " --leave-shared"
 	case rec.Adopted.Unmoved(g), !recorded && adopting(state, g.Name):
@@ -48,21 +46,6 @@ func CannotBeSynchronous(state fleet.State, g fleet.GroupSpec) string {
 	for _, node := range nodesOf(g) {
 		if need := unmetOnNode(state, g, node); need != "" {
 			return synchronousNeeds + need
-		}
-	}
-	return ""
-}
-
-// olderDaemon names a running agent or proxy, or an agent of the group, that does not support the level.
-func olderDaemon(state fleet.State, g fleet.GroupSpec) string {
-	for _, node := range slices.Sorted(maps.Keys(state.Reports)) {
-		if r := state.Reports[node]; r.Problem == "" && !r.Report.KnowsSynchronous && (r.Alive || slices.Contains(nodesOf(g), node)) {
-			return "the agent on " + node
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(state.Proxies)) {
-		if r := state.Proxies[name]; r.Alive && r.Problem == "" && !r.Report.KnowsSynchronous {
-			return "proxy " + name
 		}
 	}
 	return ""

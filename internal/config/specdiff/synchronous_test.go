@@ -19,14 +19,11 @@ func withLevel(state fleet.State, level fleet.Durability) fleet.Spec {
 }
 
 func proxyOf(group string) fleet.ProxyRecord {
-	return fleet.ProxyRecord{Alive: true, Report: fleet.ProxyReport{KnowsSynchronous: true, Groups: []fleet.ProxyGroup{{Group: group}}}}
+	return fleet.ProxyRecord{Alive: true, Report: fleet.ProxyReport{Groups: []fleet.ProxyGroup{{Group: group}}}}
 }
 
 func readyForSynchronous() fleet.State {
 	state := assesstest.Healthy(fleet.Sentinel, 3)
-	for node := range state.Reports {
-		assesstest.Edit(state, node, func(r *fleet.ReportRecord) { r.Report.KnowsSynchronous = true })
-	}
 	for _, g := range plan.Next(state, nil).Goals {
 		state.Goals[g.Node] = g
 	}
@@ -61,8 +58,6 @@ func TestSynchronousRefusals(t *testing.T) {
 	for want, edit := range map[string]func(fleet.State){
 		"needs a proxy":            func(s fleet.State) { delete(s.Proxies, "app") },
 		"none is running for this": func(s fleet.State) { s.Proxies["app"] = proxyOf("other") },
-		"proxy old is too old":     func(s fleet.State) { s.Proxies["old"] = fleet.ProxyRecord{Alive: true} },
-		"agent on n9 is too old":   func(s fleet.State) { s.Reports["n9"] = fleet.ReportRecord{Alive: true} },
 		"Redis 6 is on n2":         func(s fleet.State) { assesstest.Redis(s, "n2").Redis.Version = "6.2.6" },
 		"n1 is not reporting":      func(s fleet.State) { assesstest.Kill(s, "n1"); assesstest.Silence(s, "n1", "n2") },
 		"off on n2":                func(s fleet.State) { s.Goals["n2"].Instances[0].Config = fleet.Directives{"appendonly": {"no"}} },
@@ -104,7 +99,7 @@ func TestNewSynchronousGroupNeedsOnlyAProxy(t *testing.T) {
 	t.Parallel()
 	next := withLevel(readyForSynchronous(), fleet.Synchronous)
 	for _, alive := range []bool{false, true} {
-		state := fleet.State{Proxies: map[string]fleet.ProxyRecord{"app": {Alive: alive, Report: fleet.ProxyReport{KnowsSynchronous: true}}}}
+		state := fleet.State{Proxies: map[string]fleet.ProxyRecord{"app": {Alive: alive}}}
 		if p := planLevel(t, state, next); (len(p.Refused) == 0) != alive {
 			t.Errorf("proxy alive %t: %q", alive, p.Refused)
 		}

@@ -66,21 +66,16 @@ func cannotTLS(state fleet.State, g fleet.GroupSpec) string {
 			return why
 		}
 	}
-	var older, engines []string
+	var engines []string
 	for _, node := range nodesOf(g) {
-		r, reports := state.Reports[node]
-		if reports && !r.Report.KnowsTLS {
-			older = append(older, node)
-		}
-		if version, _ := r.Report.Engine(g.EngineSpec()); strings.HasPrefix(version, "6.") {
+		r := state.Reports[node].Report
+		if version, _ := r.Engine(g.EngineSpec()); strings.HasPrefix(version, "6.") {
 			engines = append(engines, node)
 		}
 	}
-	switch {
-	case len(older) > 0:
-		return "the agents on " + strings.Join(older, ", ") + " are too old to support TLS: upgrade them first"
-	case len(engines) > 0:
-		return "TLS needs Redis 7.0 or Valkey, which can set a certificate and ports atomically, but Redis 6 is on " + strings.Join(engines, ", ") + ": upgrade it first"
+	if len(engines) > 0 {
+		return "TLS needs Redis 7.0 or Valkey, which can set a certificate and ports atomically, but Redis 6 is on " +
+			strings.Join(engines, ", ") + ": upgrade it first"
 	}
 	return ""
 }
@@ -105,21 +100,6 @@ func (p *Plan) newWithTLS(state fleet.State) {
 		if why := cannotTLS(state, g); g.UsesTLS() && why != "" {
 			p.refuse(g.Name, why)
 		}
-	}
-}
-
-// markSecured stops an older coordinator from creating a group without its TLS or users. For modules, it stops
-// only 0.1.0.
-func markSecured(rec *fleet.SpecRecord, created []fleet.GroupSpec, initial map[string]string) {
-	for _, g := range rec.Spec.Groups {
-		due := initial[g.Name] != "" || slices.ContainsFunc(created, func(a fleet.GroupSpec) bool { return a.Name == g.Name })
-		if !due || !g.UsesTLS() && !g.NeedsUsers() && len(g.Modules) == 0 {
-			continue
-		}
-		if rec.InitialMaster == nil {
-			rec.InitialMaster = map[string]string{}
-		}
-		rec.InitialMaster[g.Name] = rec.Override(g.Name) + fleet.NeedsNewer
 	}
 }
 

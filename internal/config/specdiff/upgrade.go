@@ -53,8 +53,10 @@ func upgradeOf(state fleet.State, g fleet.GroupSpec) *Upgrade {
 		if u.restarts(state, node, g, fleet.KindRedis) {
 			u.Servers = append(u.Servers, node)
 		}
-		if lacks := r.Lacks(want); lacks != "" {
-			u.refused = append(u.refused, "on "+node+" "+lacks+installAdvice(want, r))
+		if r.Node == "" {
+			u.refused = append(u.refused, "the agent on "+node+" has no readable report")
+		} else if lacks := r.Lacks(want); lacks != "" {
+			u.refused = append(u.refused, "on "+node+" "+lacks+installAdvice(want))
 		} else if version, _ := r.Engine(want); version == "" {
 			u.Fetch = append(u.Fetch, node)
 		}
@@ -76,12 +78,8 @@ func (u *Upgrade) restarts(state fleet.State, node string, g fleet.GroupSpec, ki
 	if runs, known := state.RunningEngine(node, g.Name); known && kind == fleet.KindRedis {
 		u.From = runs.String()
 	}
-	switch rep := r.Instance(goal.ID); {
-	case kind == fleet.KindRedis: // see CannotRestart
-	case rep != nil && rep.Under != "":
+	if rep := r.Instance(goal.ID); kind != fleet.KindRedis && rep != nil && rep.Under != "" { // for a server, see CannotRestart
 		u.refused = append(u.refused, "its sentinel on "+node+" was adopted and still runs under "+rep.Under+"; "+fleet.MoveAdvice(rep.Group))
-	case !r.ReportsSettings() && g.EngineVersion == "" && !slices.Contains(g.Nodes, node):
-		u.refused = append(u.refused, "the agent on "+node+" runs version 0.1.0, which does not support rolling restarts; upgrade it")
 	}
 	return true
 }
@@ -101,8 +99,8 @@ func (u *Upgrade) refuseNewMembers(state fleet.State, g fleet.GroupSpec) {
 	}
 }
 
-func installAdvice(want fleet.EngineSpec, r fleet.Report) string {
-	if want.Version == "" || !r.ReportsSettings() {
+func installAdvice(want fleet.EngineSpec) string {
+	if want.Version == "" {
 		return ""
 	}
 	return fmt.Sprintf(" (install it at %s, or set install = %q in the engine table)", engine.BinaryPath("", want), fleet.InstallApt)

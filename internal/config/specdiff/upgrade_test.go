@@ -43,9 +43,7 @@ func TestPlanOfAnUpgrade(t *testing.T) {
 			assesstest.Edit(state, "n3", func(r *fleet.ReportRecord) { r.Report.OtherEngines = nil })
 		},
 			[]string{"on n3 redis 8.0 is not installed (install it at /opt/redfleet/engines/redis-8.0/bin/redis-server"}},
-		"an old agent": {redis8, func(state fleet.State) {
-			assesstest.Edit(state, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" })
-		}, []string{"version 0.1.0"}},
+		"no report":               {valkey, func(state fleet.State) { delete(state.Reports, "n3") }, []string{"n3 has no readable report"}},
 		"no master":               {redis8, func(state fleet.State) { assesstest.Redis(state, "n1").Redis = nil }, []string{"the group has no known master"}},
 		"no master, in a rollout": {redis8, rolling, []string{"engine:", "the sentinels"}},
 		"and an older engine":     {fleet.EngineSpec{Name: "redis", Version: "7.0"}, rolling, []string{"the group has no known master"}},

@@ -22,13 +22,10 @@ func user(name, command string) fleet.UserSpec {
 // withUsers returns a serving group with the given users in its spec and on its servers.
 func withUsers(spec, has []fleet.UserSpec) fleet.State {
 	state := assesstest.Healthy(fleet.Sentinel, 3)
-	for node, g := range state.Goals {
+	for _, g := range state.Goals {
 		for i := range g.Instances {
 			g.Instances[i].Engine, g.Instances[i].Service = fleet.EngineRedis, state.Spec.Spec.Groups[0].Service
 		}
-		r := state.Reports[node]
-		r.Report.KnowsTLS = true
-		state.Reports[node] = r
 	}
 	state.Spec.Spec.Groups[0].Users, state.Spec.Spec.Groups[0].OwnUsers = spec, new(false)
 	assesstest.EditGroup(state, func(g *fleet.Group) { g.UserList.Users = has })

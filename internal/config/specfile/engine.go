@@ -11,7 +11,7 @@ import (
 )
 
 // engine decodes the table form of a group's engine and reports whether it handled the key. The
-// records use three separate fields, because version 0.1.0 reads engine as a string.
+// records use three separate fields.
 func (d *decoder) engine(path string, v reflect.Value, key string, raw any) bool {
 	g, isGroup := v.Addr().Interface().(*fleet.GroupSpec)
 	table, isTable := raw.(map[string]any)

@@ -113,8 +113,7 @@ type ProxyConfig struct {
 	LogFormat string `toml:"log_format,omitempty"`
 }
 
-// ProxyZoneName is the name of the default zone_file. The host's zone is kept out of proxy.toml because release 0.5.0
-// would reject that key after a downgrade.
+// ProxyZoneName is the name of the default zone_file.
 const ProxyZoneName = "proxy.zone"
 
 // ProxyGroupConfig contains a proxy's settings for one group.

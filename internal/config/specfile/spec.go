@@ -66,7 +66,7 @@ func onlyValidAsSynchronous(in fleet.FleetSpec, g fleet.GroupSpec) bool {
 		_, errs := fleet.Spec{Fleet: in, Groups: []fleet.GroupSpec{g.WithLevel(level)}}.Validate()
 		return len(errs) == 0
 	}
-	hasSuchKeys := g.MaxLag != 0 || g.FaultResponse() != ""
+	hasSuchKeys := g.MaxLag != 0 || g.OnReplicaError != "" || g.OnSlowDisk != ""
 	return hasSuchKeys && !valid(fleet.Fast) && valid(fleet.Synchronous)
 }
 
@@ -141,7 +141,7 @@ func SpecText(s fleet.Spec) ([]byte, error) {
 	if err := enc.Encode(withEngineInName(s)); err != nil {
 		return nil, fmt.Errorf("writing a spec as TOML: %w", err)
 	}
-	// The encoder never omits a table that has both a list and a number, and older releases reject this one.
+	// The encoder never omits a table that has both a list and a number.
 	emptyPreference := regexp.MustCompile(`(?m)^\[group\.preferred_master\]\n(\[|\n|\z)`)
 	return engineTables(emptyPreference.ReplaceAll(b.Bytes(), []byte("$1"))), nil
 }
