@@ -245,9 +245,6 @@ func (d delegated) submit(ctx context.Context, op fleet.Operation, ask fleet.Sub
 		inbox: d.holder.Desk(command, group), id: ulid.Make().String()}
 	entry := s.takeAuditEntry(*d.holder)
 	ask.Format, ask.By, ask.Audit = fleet.Format, s.caller.Name, entry
-	if ask.Hold == nil && op.Kind == fleet.OperationFailover { // for coordinators that predate roles
-		ask.From, ask.To, ask.Force, ask.Within = op.Node, op.To, op.Force, op.Within
-	}
 	answer, err := a.send(ctx, ask)
 	switch {
 	case err != nil:
@@ -318,8 +315,7 @@ func (s submission) send(ctx context.Context, ask fleet.Submission) (answer flee
 		"redfleet operations"))
 }
 
-// findOperation finds the request for a deleted submission. Coordinators that predate roles create a
-// failover request without answering.
+// findOperation finds the operation of a submission that the coordinator deleted before its answer was read.
 func (s submission) findOperation(ctx context.Context) (fleet.Receipt, error) {
 	for range 4 {
 		time.Sleep(groupPollInterval)
@@ -333,8 +329,8 @@ func (s submission) findOperation(ctx context.Context) (fleet.Receipt, error) {
 			}
 		}
 	}
-	return fleet.Receipt{}, errors.New("the coordinator dropped the request: either the leader changed, or it is too old to support " +
-		"roles; check redfleet operations and try again")
+	return fleet.Receipt{}, errors.New("the coordinator dropped the request, probably because the leader changed; " +
+		"check redfleet operations and try again")
 }
 
 func (s submission) load(ctx context.Context) (fleet.State, error) {

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"testing"
-	"time"
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
@@ -75,16 +74,4 @@ func applied(s *site) { s.put(s.keys.Spec(), shopRecord()) }
 func elected(s *site) {
 	s.put(s.keys.Group("main"), fleet.Group{Format: fleet.Format, ID: "g", Name: "main", Topology: fleet.Sentinel,
 		Decision: fleet.Decision{Node: "n1", Reason: "first by name"}, Phase: fleet.PhaseServing})
-}
-
-// keepsGroupRecords locks keys to simulate a leading coordinator.
-func keepsGroupRecords(t *testing.T, client *consul.Client, name string, keys ...string) {
-	t.Helper()
-	session, err := client.CreateSession(t.Context(), name, time.Hour, 0)
-	errtest.Must(t, err)
-	for _, key := range keys {
-		if _, err := client.Txn(t.Context(), consul.Delete(key), consul.Lock(key, []byte("c1"), session)); err != nil {
-			t.Fatal(err)
-		}
-	}
 }

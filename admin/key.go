@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/admin/join"
@@ -43,10 +42,6 @@ type KeyFile struct {
 // KeyNew writes a key file with the current fleet key and a new key.
 func (c *Client) KeyNew(ctx context.Context, r KeyFileRequest, ui UI) (*KeyFile, error) {
 	return c.Begin("key new", ui).writeKey(ctx, r, func(now fleet.State, key secret.Key, secrets []fleet.Secret) (secret.Key, error) {
-		if nodes := rotation.Older(now, r.Without); len(nodes) > 0 {
-			return key, fmt.Errorf("no agent that supports a file with two keys has reported from %s, so servers could not start there; "+
-				"upgrade redfleet there first", strings.Join(nodes, ", "))
-		}
 		if key = key.For(now.Control.Recipient); len(key.Recipients()) > 1 {
 			if why := rotation.Needed(now, secrets, key.Recipient(), r.Without); why != "" {
 				return key, errors.New("the file already contains two keys, and both are still needed: " + why)

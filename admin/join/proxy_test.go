@@ -58,7 +58,7 @@ func TestAProxyAlongsideAnAgent(t *testing.T) {
 	}
 }
 
-// TestAProxyGetsItsHostsZone checks that the zone stays out of proxy.toml, which an earlier release must still accept.
+// TestAProxyGetsItsHostsZone checks that the zone stays out of proxy.toml, which 0.6.0 must still accept.
 func TestAProxyGetsItsHostsZone(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)

@@ -31,7 +31,7 @@ func TestFleetMigrate(t *testing.T) {
 	was := s.run("spec", "show").stdout
 	s.run("fleet", "migrate", "shop", "--yes").want(t, exitOther, "", "no coordinator is leader")
 	keepsGroupRecords(t, s.client, "old", s.keys.Lease())
-	s.run("fleet", "migrate", "shop", "--yes").want(t, exitOther, "", "upgrade all coordinators")
+	s.run("fleet", "migrate", "shop", "--yes").want(t, exitOther, "", "does not maintain the per-group records")
 	keepsGroupRecords(t, s.client, "new", s.keys.Lease(), s.keys.GroupPrefixes())
 	s.run("fleet", "migrate", "shop").want(t, exitPending, "is stored as a single record as before", "--back reverts this")
 	s.run("fleet", "migrate", "shop", "--yes", "-o", "json").want(t, exitGood, `"changed": true`, "")

@@ -82,7 +82,6 @@ func TestRotateAPassword(t *testing.T) {
 func TestRotateTheKey(t *testing.T) {
 	s := rotatable(t, shopSpec+"password = { file = \""+file(t, "password", planted)+"\" }\n")
 	both, alone := filepath.Join(t.TempDir(), "both.key"), filepath.Join(t.TempDir(), "new.key")
-	s.run("key", "new", both, "--key", s.keyFile).want(t, exitOther, "", "upgrade redfleet there first")
 	s.agentsHave(1, s.key.Recipient())
 	s.run("key", "rotate", "--key", s.keyFile).want(t, exitOther, "", "run redfleet key new")
 	s.run("key", "drop", alone, "--key", s.keyFile).want(t, exitOther, "", "contains only one key")
