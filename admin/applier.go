@@ -139,6 +139,11 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 	if err != nil {
 		return p, err
 	}
+	if !a.s.groupScoped() { // a group's records may omit the agents' versions
+		if err := RequireSupportedDaemons(a.now); err != nil {
+			return p, fmt.Errorf("nothing was changed: %w", err)
+		}
+	}
 	next, choices, err := placeGroups(next, a.now)
 	if err != nil {
 		return p, err

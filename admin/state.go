@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -71,6 +72,15 @@ func (s State) CheckGroup(name string) error {
 		known = append(known, a.Name)
 	}
 	return Usagef("fleet %q has no group %q%s", s.Name, name, DidYouMean(name, known))
+}
+
+// RequireSupportedDaemons names the running daemons that this version cannot work with. state must hold the whole fleet.
+func RequireSupportedDaemons(state fleet.State) error {
+	if older := state.UnsupportedDaemons(); len(older) > 0 {
+		return fmt.Errorf("these daemons are older than 0.6.0: %s; upgrade the fleet to 0.6.0 first, and then to this version",
+			strings.Join(older, ", "))
+	}
+	return nil
 }
 
 // withProxies adds proxy health. Only read-only commands use it, so a proxy never blocks a change.

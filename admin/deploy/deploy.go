@@ -194,7 +194,7 @@ func (r *run) readConsul(ctx context.Context) (err error) {
 			return err
 		}
 		r.formed = true
-		if r.state, err = r.load(ctx); err != nil || r.state.Spec != nil {
+		if err := r.readFleet(ctx); err != nil || r.state.Spec != nil {
 			return err
 		}
 		return r.request.CheckConsul(ctx, r.entry.consul, r.Fleet)
@@ -204,15 +204,24 @@ func (r *run) readConsul(ctx context.Context) (err error) {
 		r.consulVersion, _, _ = strings.Cut(self.Version, "+")
 	}
 	// An interrupted first run leaves a Consul without a management token.
-	if r.members, err = r.entry.consul.Members(ctx); errors.Is(err, consul.ErrDenied) {
+	r.members, err = r.entry.consul.Members(ctx)
+	if errors.Is(err, consul.ErrDenied) {
 		return nil
 	} else if err == nil {
-		r.state, err = r.load(ctx)
+		err = r.readFleet(ctx)
 	}
 	if errors.Is(err, consul.ErrDenied) { // grant explains an outdated operator token
 		return nil
 	}
 	return err
+}
+
+// readFleet reads the fleet's records, and refuses a fleet that must be upgraded through 0.6.0.
+func (r *run) readFleet(ctx context.Context) (err error) {
+	if r.state, err = r.load(ctx); err != nil {
+		return err
+	}
+	return admin.RequireSupportedDaemons(r.state)
 }
 
 // removeStaged deletes the uploaded files, also after a failure or an interrupt.

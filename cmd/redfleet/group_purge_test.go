@@ -13,7 +13,8 @@ import (
 func TestGroupPurge(t *testing.T) {
 	s := running(t, tuned)
 	left := fleet.InstanceReport{ID: "redis-old-7000", Group: "old", Kind: fleet.KindRedis, Dataset: &fleet.Dataset{Present: true}}
-	value, err := json.Marshal(fleet.Report{Format: fleet.Format, Node: "n4", At: time.Now(), Instances: []fleet.InstanceReport{left}})
+	value, err := json.Marshal(fleet.Report{Format: fleet.Format, Protocol: fleet.Protocol, Node: "n4", At: time.Now(),
+		Instances: []fleet.InstanceReport{left}})
 	session, _ := s.client.CreateSession(t.Context(), "n4", time.Minute, 0)
 	if held, _ := s.client.Acquire(t.Context(), s.keys.Report("n4"), value, session); err != nil || !held {
 		t.Fatal(err)

@@ -16,7 +16,9 @@ func keepsGroupRecords(t *testing.T, client *consul.Client, name string, keys ..
 	session, err := client.CreateSession(t.Context(), name, time.Hour, 0)
 	errtest.Must(t, err)
 	for _, key := range keys {
-		if _, err := client.Txn(t.Context(), consul.Delete(key), consul.Lock(key, []byte("c1"), session)); err != nil {
+		_, err := client.Txn(t.Context(), consul.Delete(key))
+		errtest.Must(t, err)
+		if held, err := client.Acquire(t.Context(), key, []byte("c1"), session); !held {
 			t.Fatal(err)
 		}
 	}

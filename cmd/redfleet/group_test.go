@@ -43,7 +43,8 @@ func forming(t *testing.T, s *site, spec fleet.Spec, data bool) {
 	state := fleet.State{Now: time.Now(), Spec: &fleet.SpecRecord{Format: fleet.Format, Spec: spec}, Control: &fleet.Control{Format: fleet.Format, FleetID: "f"},
 		Groups: map[string]fleet.Group{}, Goals: map[string]fleet.Goal{}, Reports: map[string]fleet.ReportRecord{}}
 	for _, node := range []string{"n1", "n2", "n3"} {
-		state.Reports[node] = fleet.ReportRecord{Alive: true, Report: fleet.Report{Format: fleet.Format, Node: node, Address: "192.0.2." + node[1:],
+		state.Reports[node] = fleet.ReportRecord{Alive: true, Report: fleet.Report{Format: fleet.Format, Protocol: fleet.Protocol,
+			Node: node, Address: "192.0.2." + node[1:],
 			Engines: []fleet.EngineReport{{Name: "redis", Version: "7.0.15"}, {Name: "valkey", Version: "8.0.1"}}}}
 	}
 	n := 0

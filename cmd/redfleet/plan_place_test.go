@@ -16,7 +16,7 @@ func TestPlacement(t *testing.T) {
 	const head = "[fleet]\nname = \"shop\"\n[[group]]\nname = \"main\"\n"
 	s := newSite(t)
 	joins := func(node, zone string) {
-		value, err := json.Marshal(fleet.Report{Format: fleet.Format, Node: node, At: time.Now(), Zone: zone,
+		value, err := json.Marshal(fleet.Report{Format: fleet.Format, Protocol: fleet.Protocol, Node: node, At: time.Now(), Zone: zone,
 			Labels: map[string]string{"role": "redis"}, Engines: []fleet.EngineReport{{Name: "redis", Version: "7.0.15"}}})
 		errtest.Must(t, err)
 		session, _ := s.client.CreateSession(t.Context(), node, time.Minute, 0)

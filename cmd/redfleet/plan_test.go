@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
@@ -219,4 +220,24 @@ func TestApplyDuringARollout(t *testing.T) {
 	if got := s.run("operations", "-o", "json").stdout; strings.Count(got, `"kind": "rollout"`) != 2 {
 		t.Error(got)
 	}
+}
+
+// TestApplyRefusesDaemonsBefore060 checks that no setting is written that such a daemon would ignore.
+func TestApplyRefusesDaemonsBefore060(t *testing.T) {
+	s, next := running(t, tuned), file(t, "spec.toml", tuned+"hz = 21\n")
+	s.put(s.keys.Report("n2"), fleet.Report{Format: fleet.Format, Node: "n2", At: time.Now()})
+	session := errtest.Value(s.client.CreateSession(t.Context(), "c1", time.Minute, 0))
+	_, err := s.client.Txn(t.Context(), consul.Lock(s.keys.Lease(), []byte("c1"), session)) // without a protocol
+	errtest.Must(t, err)
+	before := s.raw()
+	for _, args := range [][]string{{"plan", next}, {"apply", next, "--yes"}} {
+		s.run(args...).want(t, exitOther, "", "older than 0.6.0: coordinator c1, the agent on n2; upgrade the fleet to 0.6.0")
+	}
+	if s.raw() != before {
+		t.Error("the records have changed")
+	}
+
+	keepsGroupRecords(t, s.client, "c1", s.keys.Lease())
+	s.reports("n1")
+	s.run("apply", next, "--yes").want(t, exitGood, "applied", "")
 }

@@ -27,7 +27,7 @@ func rotatable(t *testing.T, spec string) *site {
 // agentsHave writes agent reports with the given secret version and keys.
 func (s *site) agentsHave(version int, keys ...string) {
 	for _, node := range []string{"n1", "n2", "n3"} {
-		s.put(s.keys.Report(node), fleet.Report{Format: fleet.Format, Node: node, At: time.Now(), Keys: keys,
+		s.put(s.keys.Report(node), fleet.Report{Format: fleet.Format, Protocol: fleet.Protocol, Node: node, At: time.Now(), Keys: keys,
 			Instances: []fleet.InstanceReport{{ID: "redis-main-6379", SecretVersion: version}, {ID: "sentinel-main-26379", SecretVersion: version}}})
 	}
 }
