@@ -32,6 +32,24 @@ func TestHelpListsGroupsWithDaemonsLast(t *testing.T) {
 	}
 }
 
+func TestHelpShowsOneSpelling(t *testing.T) {
+	t.Parallel()
+	for parent, others := range map[string][]string{
+		"":           {"--version"},
+		"group":      {"\n  list "},
+		"node":       {"\n  list ", "\n  drain ", "\n  undrain "},
+		"operations": {"\n  list "},
+		"backup":     {"\n  restore "},
+	} {
+		help := redfleet(t, append(strings.Fields(parent), "--help")...).stdout
+		for _, other := range others {
+			if !strings.Contains(help, "Usage:") || strings.Contains(help, other) {
+				t.Errorf("the help of %q should omit %q:\n%s", parent, other, help)
+			}
+		}
+	}
+}
+
 func TestAliases(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

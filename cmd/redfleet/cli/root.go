@@ -117,6 +117,7 @@ in sync and verifies the health of each group. They share state through Consul.`
 	root.SetErr(stderr)
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.Flags().Bool("version", false, "print the redfleet version")
+	root.Flags().Lookup("version").Hidden = true // help shows `redfleet version`
 	root.SetFlagErrorFunc(flagError)
 	return root
 }
@@ -129,16 +130,16 @@ func addGroup(root *cobra.Command, id, title string, commands []*cobra.Command) 
 	}
 }
 
-// addAliases adds spellings that an operator would guess, such as "node drain".
+// addAliases adds spellings that an operator would guess, such as "node drain". Help does not list them.
 func addAliases(root *cobra.Command) {
-	for _, a := range []struct{ parent, name, target, short string }{
-		{"group", "list", "status", "List the groups and their state"},
-		{"node", "list", "nodes", "List the nodes and their instances"},
-		{"node", "drain", "drain", "Prepare a node for maintenance"},
-		{"node", "undrain", "undrain", "Return a drained node to service"},
-		{"operations", "list", "operations", "List the operations in progress"},
+	for _, a := range []struct{ parent, name, target string }{
+		{"group", "list", "status"},
+		{"node", "list", "nodes"},
+		{"node", "drain", "drain"},
+		{"node", "undrain", "undrain"},
+		{"operations", "list", "operations"},
 	} {
-		find(root, a.parent).AddCommand(cmdutil.Alias(a.name, a.short, find(root, a.target)))
+		find(root, a.parent).AddCommand(cmdutil.Alias(a.name, find(root, a.target)))
 	}
 }
 

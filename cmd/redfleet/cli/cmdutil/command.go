@@ -178,11 +178,12 @@ func Name(cmd *cobra.Command) string {
 	return strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
 }
 
-// Alias returns a command with another name that has the flags and behaviour of target, which Define has completed.
-func Alias(name, short string, target *cobra.Command) *cobra.Command {
+// Alias returns a hidden command with another name that has the flags and behaviour of target, which Define has completed.
+func Alias(name string, target *cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               name + strings.TrimPrefix(target.Use, target.Name()),
-		Short:             short,
+		Short:             target.Short,
+		Hidden:            true,
 		Long:              strings.TrimSpace(fmt.Sprintf("The same as %s.\n\n%s", target.CommandPath(), target.Long)),
 		Example:           target.Example,
 		RunE:              target.RunE,

@@ -28,7 +28,7 @@ func newBackup() *cobra.Command {
 	var f backupFlags
 	cmd := &cobra.Command{
 		Use:   "backup GROUP",
-		Short: "Back up a group, or list, verify, analyze, restore, export and expire its backups",
+		Short: "Back up a group, or list, verify, analyze, export and expire its backups",
 		Long: `Takes a snapshot from replicas that are in sync, compresses it, encrypts it with the fleet key and uploads it to a
 store. Masters never fork for a backup, so a group without such a replica is refused. A cluster backup is consistent
 across shards, which pauses their writes for tens of milliseconds.
@@ -147,11 +147,12 @@ func keepGroupNamed(cmd *cobra.Command, common *commonFlags, to *string, own ...
 	}
 }
 
-// newBackupRestore returns restore as a subcommand of backup.
+// newBackupRestore returns restore as a hidden subcommand of backup.
 func newBackupRestore() *cobra.Command {
 	f := &restoreFlags{}
 	cmd := f.command()
 	cmd.Long = "The same as redfleet restore.\n\n" + cmd.Long
+	cmd.Hidden = true
 	keepGroupNamed(cmd, &f.commonFlags, &f.to,
 		"from", "old-key", "backup", "redis-server", "valkey-server", "of", "overwrite", "nodes", "yes", "dry-run")
 	return cmd

@@ -35,15 +35,14 @@ interrupted, run it again: that finishes the cutover or undoes it.
 
 If the source blocks CLIENT or CONFIG, as managed services do, stop its writers and use --cut-over --writers-stopped.
 
-If --from is a file, this command does the same as redfleet restore --from FILE, and has its exit codes.
+To load an RDB or AOF file, use redfleet restore GROUP --from FILE.
 
 Exit codes: 0 cutover completed · 1 refused or interrupted, and the source is unchanged · 5 another import or restore
 into the group is in progress · 2 not confirmed · 6 the outcome is not known yet; run the command again.`,
 		Example: `  redfleet import cart --from redis://10.0.9.1:26379/mymaster --password-file old.password
   redfleet import cart --cut-over
   redfleet import big --from redis://10.0.0.11:26379/cart --password-file cart.password --cut-over --move-proxies
-  redfleet import cart --from rediss://app@cache.example.com:6380 --password-file p --cut-over --writers-stopped
-  redfleet import cart --from dump.rdb`,
+  redfleet import cart --from rediss://app@cache.example.com:6380 --password-file p --cut-over --writers-stopped`,
 		Args:              cmdutil.ExactArgs("GROUP"),
 		ValidArgsFunction: cmdutil.CompleteGroups,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -60,7 +59,7 @@ into the group is in progress · 2 not confirmed · 6 the outcome is not known y
 	}
 	f.add(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&r.From, "from", "", "`SOURCE`: redis://HOST:PORT, redis://SENTINEL:PORT/MASTER-NAME, rediss://USER@HOST:PORT, or the path of an RDB file")
+	flags.StringVar(&r.From, "from", "", "`SOURCE`: redis://HOST:PORT, redis://SENTINEL:PORT/MASTER-NAME or rediss://USER@HOST:PORT")
 	flags.StringVar(&r.PasswordFile, "password-file", "", "`FILE` with the source's password")
 	flags.StringVar(&r.CAFile, "ca-file", "", "`FILE` with the CA of a TLS source, if this host does not already trust it")
 	flags.StringVar(&r.ClientCert, "client-cert", "", "`FILE` with a client certificate, if the source requires one")
