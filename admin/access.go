@@ -128,7 +128,8 @@ func (s *Session) read(ctx context.Context, readAll func() (fleet.State, error))
 // from reading the whole fleet; if it is nil, read-only use is always allowed.
 func (s *Session) authorize(ctx context.Context, readErr error) error {
 	command, known := rbac.Named(s.command)
-	if !known || s.authorized || command.Needs == rbac.Viewer && (readErr == nil || !s.anyGroup) {
+	needsNoRoles := command.Needs == rbac.Viewer && (readErr == nil || !s.anyGroup)
+	if !known || s.authorized || needsNoRoles {
 		return nil
 	}
 	// A token that has only some admin permissions stays direct, and Consul reports the missing one later. A reverse
@@ -151,7 +152,8 @@ func (s *Session) authorize(ctx context.Context, readErr error) error {
 		d.groups = slices.DeleteFunc(d.groups, func(group string) bool { return !h.May(command, group) })
 	}
 	s.access, s.authorized = d, true
-	if h.May(command) || s.groupScoped() || readErr == nil && (s.dryRun || command.Reads) {
+	onlyReads := readErr == nil && (s.dryRun || command.Reads)
+	if h.May(command) || s.groupScoped() || onlyReads {
 		return nil
 	}
 	return MissingRole(h, s.name, command, s.group, readErr)

@@ -212,7 +212,7 @@ func (a *adopter) addGroups(ctx context.Context, found []adopt.Finding) (asked [
 			}
 		}
 		rec := a.now.Spec
-		var requests []fleet.Operation
+		var operations []fleet.Operation
 		for _, f := range some {
 			sealed, err := a.encryptPassword(f)
 			if err != nil {
@@ -229,12 +229,12 @@ func (a *adopter) addGroups(ctx context.Context, found []adopt.Finding) (asked [
 					return asked, err
 				}
 			}
-			rec, requests = &next, append(requests, op)
+			rec, operations = &next, append(operations, op)
 		}
-		if err := a.write(ctx, *rec, requests...); err != nil {
+		if err := a.write(ctx, *rec, operations...); err != nil {
 			return asked, err
 		}
-		asked = append(asked, requests...)
+		asked = append(asked, operations...)
 	}
 	return asked, nil
 }

@@ -34,15 +34,15 @@ func (a *adopter) await(ctx context.Context, asked []fleet.Operation) error {
 			if op.Refused {
 				return fmt.Errorf("operation %s was not carried out: %s", op.ID, op.Outcome)
 			}
-			words := kinds.All().DescribeProgress(op)
+			line := kinds.All().DescribeProgress(op)
 			if leaderless(a.now) {
-				words += "; " + NoLeader
+				line += "; " + NoLeader
 			}
-			if words != shown[first.ID] && (settled || words == seen[first.ID]) {
-				shown[first.ID] = words
-				a.s.ui.Progress(words)
+			if line != shown[first.ID] && (settled || line == seen[first.ID]) {
+				shown[first.ID] = line
+				a.s.ui.Progress(line)
 			}
-			seen[first.ID], finished = words, finished && settled
+			seen[first.ID], finished = line, finished && settled
 		}
 		switch {
 		case finished:

@@ -289,7 +289,10 @@ func (a *applier) sealUsers(ctx context.Context, p *specPlan, key specdiff.Key) 
 // name a password file in next. The file must hold the same password.
 func (a *applier) passwordsInUse(ctx context.Context, next fleet.Spec, now fleet.State) error {
 	for _, g := range next.Groups {
-		if g.Password.File == "" || now.Spec == nil || now.Spec.Passwords[g.Name] != "" && now.Groups[g.Name].CredentialsVersion < 2 || now.Groups[g.Name].Phase != fleet.PhaseServing {
+		if g.Password.File == "" || now.Spec == nil || now.Groups[g.Name].Phase != fleet.PhaseServing {
+			continue
+		}
+		if neverRotated := now.Groups[g.Name].CredentialsVersion < 2; neverRotated && now.Spec.Passwords[g.Name] != "" {
 			continue
 		}
 		at := fleet.KeysOf(next.Fleet.Name).Secret(g.Name)

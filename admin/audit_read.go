@@ -23,7 +23,8 @@ func (s *Session) AuditRead(ctx context.Context, group string) { s.startReadAudi
 // command must not use its target until it has called wait. version is as in audit.NewRead.
 func (s *Session) startReadAudit(ctx context.Context, group, version string) (wait func()) {
 	a := s.caller.auditEntry(s.command)
-	if a.Groups = []string{}; group != "" {
+	a.Groups = []string{}
+	if group != "" {
 		a.Groups = []string{group}
 		if !slices.Contains(s.caller.Args, group) { // the fleet's only group may be omitted
 			a.Args = append([]string{group}, a.Args...)

@@ -147,7 +147,8 @@ func (s *Session) listThroughAgents(ctx context.Context, g LiveGroup, samples []
 				all.Go(func() {
 					var err error
 					samples[i], err = metrics.FetchConnections(ctx, s.dialer, agent.Report, m.Server, g.Servers.Password)
-					if m.ConnectionsOnly = err == nil; err != nil && strings.Contains(m.Problem, "max number of clients") {
+					m.ConnectionsOnly = err == nil
+					if err != nil && strings.Contains(m.Problem, "max number of clients") {
 						m.Problem += "; its agent cannot list the connections either: " + err.Error()
 					}
 				})

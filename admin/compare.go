@@ -153,12 +153,12 @@ func (c *comparing) findShards(ctx context.Context) ([]shards.Shard, error) {
 	if c.g.Records.Site(c.Group).Dormant() {
 		return c.standbyShards(), ctx.Err()
 	}
-	for end, told := time.Now().Add(masterWait), false; ; told = true {
+	for end, reported := time.Now().Add(masterWait), false; ; reported = true {
 		found, err := c.g.Servers.Find(ctx)
 		if !errors.Is(err, shards.ErrUnsettled) || time.Now().After(end) {
 			return found, err
 		}
-		if !told {
+		if !reported {
 			c.s.progressf("%v; retrying for up to %s", err, masterWait)
 		}
 		if err := ctxtime.Sleep(ctx, time.Second); err != nil {
@@ -231,7 +231,8 @@ func (c *comparing) compareShard(ctx context.Context, sh shards.Shard, rate int)
 	c.Keys, c.seen = keys, slices.Concat(c.seen, sh.Replicas, []fleet.Addr{sh.Master})
 	for i, d := range diffs {
 		r := ReplicaComparison{Addr: sh.Replicas[i], Master: sh.Master, ReplicaDiff: d}
-		if r.Node, _ = c.server(r.Addr); d.Err != nil {
+		r.Node, _ = c.server(r.Addr)
+		if d.Err != nil {
 			r.Problem = strings.TrimPrefix(d.Err.Error(), keycopy.ErrChanged.Error()+": ") // the master has not changed
 		}
 		c.Replicas = append(c.Replicas, r)

@@ -133,14 +133,14 @@ func (e *editor) readAll(ctx context.Context) error {
 
 // write writes a spec and its requests atomically. It fails if the spec has changed since it was
 // read.
-func (e *editor) write(ctx context.Context, rec fleet.SpecRecord, requests ...fleet.Operation) error {
-	return e.writeIf(ctx, rec, nil, requests...)
+func (e *editor) write(ctx context.Context, rec fleet.SpecRecord, operations ...fleet.Operation) error {
+	return e.writeIf(ctx, rec, nil, operations...)
 }
 
 // writeIf is like write, but also requires checks to pass.
-func (e *editor) writeIf(ctx context.Context, rec fleet.SpecRecord, checks []consul.Op, requests ...fleet.Operation) error {
+func (e *editor) writeIf(ctx context.Context, rec fleet.SpecRecord, checks []consul.Op, operations ...fleet.Operation) error {
 	ops, capacity := checks, min(maxPreviousBytes, maxWriteBytes-e.stored.Size())
-	for _, op := range requests {
+	for _, op := range operations {
 		if why := e.now.NeedsMaster(op); why != "" {
 			return errors.New("nothing was changed: " + why)
 		}

@@ -108,8 +108,10 @@ func (e *editor) shareClient(ctx context.Context, r TLSIssueRequest, sec fleet.S
 		return nil, err
 	}
 	i := slices.IndexFunc(other.TLS.Clients, func(c fleet.ClientCertificate) bool {
-		return (c.Name == r.Name || c.ID == r.Name) && c.Name != fleet.AdoptedCA && c.Revoked.IsZero() && time.Now().Before(c.Ends) &&
-			!slices.ContainsFunc(sec.TLS.Clients, func(has fleet.ClientCertificate) bool { return has.ID == c.ID })
+		named := (c.Name == r.Name || c.ID == r.Name) && c.Name != fleet.AdoptedCA
+		valid := c.Revoked.IsZero() && time.Now().Before(c.Ends)
+		listed := slices.ContainsFunc(sec.TLS.Clients, func(has fleet.ClientCertificate) bool { return has.ID == c.ID })
+		return named && valid && !listed
 	})
 	if i < 0 {
 		return nil, fmt.Errorf("nothing was changed: group %s has no valid client certificate %q that group %s does not already list; "+

@@ -46,7 +46,8 @@ func (s *Session) submitCutover(
 	ctx context.Context, c fleet.Cutover, phase fleet.CutoverPhase, within time.Duration,
 ) (fleet.Operation, error) {
 	op := s.newOperation(fleet.OperationCutover, nil)
-	if c.Phase = phase; c.ID == "" {
+	c.Phase = phase
+	if c.ID == "" {
 		c.ID = op.ID
 	}
 	op.Cutover, op.Within = c, fleet.Duration(within)
@@ -126,7 +127,8 @@ func (c *closure) step(format string, args ...any) {
 
 // Prepare implements importer.Closure.
 func (c *closure) Prepare(ctx context.Context, pause time.Duration) (stored bool, _ error) {
-	if c.unstored = c.prepare(ctx, pause); c.cutover.MoveProxies || ctx.Err() != nil {
+	c.unstored = c.prepare(ctx, pause)
+	if c.cutover.MoveProxies || ctx.Err() != nil {
 		return c.unstored == nil, c.unstored
 	}
 	return c.unstored == nil, nil

@@ -33,6 +33,7 @@ func (r ImportRequest) namesAFile(from string) (bool, error) {
 	info, err := os.Stat(textfile.Path(from))
 	exists := err == nil
 	host, rest, hasSlash := strings.Cut(strings.TrimSpace(from), "/")
+	suggestsHost := r.CutOver || r.PasswordFile != "" || exists && info.IsDir() && canBeHost(from)
 	switch {
 	case exists && info.Mode()&fs.ModeSocket != 0:
 		return false, Usagef("--from: %s is a unix socket; give a TCP address, as in redis://HOST:PORT", from)
@@ -40,7 +41,7 @@ func (r ImportRequest) namesAFile(from string) (bool, error) {
 		return true, nil
 	case !exists && strings.ContainsAny(host, ":@"), net.ParseIP(host) != nil:
 		return false, nil
-	case exists && !hasSlash && (r.CutOver || r.PasswordFile != "" || info.IsDir() && canBeHost(from)):
+	case exists && !hasSlash && suggestsHost:
 		return false, Usagef("--from %s can be a file or a host; write ./%[1]s or redis://%[1]s", from)
 	case exists || strings.ContainsAny(host, `*?[\ `): // no host name has these
 		return true, nil

@@ -185,19 +185,19 @@ func (c *Client) NodeRemove(ctx context.Context, r NodeRemoveRequest, ui UI) (_ 
 	if err != nil {
 		return nil, err
 	}
-	if len(moves.requests) > 0 && (e.now.Leader == nil || leaderless(e.now)) {
+	if len(moves.operations) > 0 && (e.now.Leader == nil || leaderless(e.now)) {
 		if p, err = e.switchLocally(ctx, r, moves); err != nil {
 			return nil, err
 		}
-		moves.requests = nil
+		moves.operations = nil
 	}
 	return e.submitRemoval(ctx, p, clusters, moves, r)
 }
 
 // switchovers are the operations that precede the removal of a node, and the runner for those that no coordinator starts.
 type switchovers struct {
-	requests []fleet.Operation
-	local    switchover.Runner
+	operations []fleet.Operation
+	local      switchover.Runner
 }
 
 // switchoversOff returns the switchovers that move the groups' masters off the node.
@@ -208,14 +208,14 @@ func (s *Session) switchoversOff(ctx context.Context, r NodeRemoveRequest, group
 	for _, group := range groups {
 		op := s.newSwitchover(group, r.Node, healthyTimeout)
 		op.SkipGates = r.SkipGates
-		moves.requests = append(moves.requests, op)
+		moves.operations = append(moves.operations, op)
 	}
 	return moves, err
 }
 
 // switchLocally performs the switchovers without a coordinator, and plans the removal again.
 func (e *editor) switchLocally(ctx context.Context, r NodeRemoveRequest, moves switchovers) (p replace.Plan, _ error) {
-	for _, op := range moves.requests {
+	for _, op := range moves.operations {
 		result, err := switchOver(ctx, op, withoutCoordinator, moves.local)
 		if err := e.s.reportSwitchover(ctx, op.Groups[0], result, err); err != nil {
 			return p, err
@@ -243,7 +243,7 @@ func (e *editor) submitRemoval(ctx context.Context, p replace.Plan, clusters res
 		op.SkipGates = r.SkipGates
 		rec, removals = withSize(rec, c.want), append(removals, op)
 	}
-	err := e.write(ctx, rec, slices.Concat(moves.requests, removals)...)
+	err := e.write(ctx, rec, slices.Concat(moves.operations, removals)...)
 	for i := 0; err == nil && i < len(removals); i++ {
 		err = s.ui.Show(Submitted{s.name, removals[i]})
 	}
@@ -264,13 +264,13 @@ func (e *editor) submitRemoval(ctx context.Context, p replace.Plan, clusters res
 // followMoves waits for the switchovers and aborts removal request if one is refused. The coordinator
 // completes the switchovers and the removal even if the terminal closes.
 func (s *Session) followMoves(ctx context.Context, moves switchovers, request fleet.Operation) error {
-	for i, op := range moves.requests {
+	for i, op := range moves.operations {
 		result, err := switchOver(ctx, op, s.followSwitchover, moves.local)
 		if ctx.Err() != nil {
 			return err
 		}
 		if err := s.reportSwitchover(ctx, op.Groups[0], result, err); err != nil {
-			for _, later := range moves.requests[i+1:] {
+			for _, later := range moves.operations[i+1:] {
 				_ = s.withdraw(ctx, later) // if it has started, letting it finish is harmless
 			}
 			_, aborted := s.abort(ctx, request.ID)

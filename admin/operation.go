@@ -137,16 +137,16 @@ func (s *Session) followOnce(
 		if next, found := state.Operations[op.ID]; found {
 			op = next
 		}
-		words := kinds.All().DescribeProgress(op)
+		line := kinds.All().DescribeProgress(op)
 		if leaderless(state) {
-			words += "; " + NoLeader
+			line += "; " + NoLeader
 		} else if op.Comparing() {
 			comparing()
 		}
-		if words != last && report(op) {
-			progress.update(immediateProgress(state, op, words), words)
+		if line != last && report(op) {
+			progress.update(immediateProgress(state, op, line), line)
 		}
-		last = words
+		last = line
 		if op.Phase == fleet.OperationDone || op.Halted || enough(op) {
 			cancel()
 		}

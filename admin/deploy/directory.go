@@ -67,7 +67,8 @@ func openDirectory(path string) (*directory, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	if d.key, err = secret.LoadKey(d.KeyFile()); errors.Is(err, secret.ErrNoKey) {
+	d.key, err = secret.LoadKey(d.KeyFile())
+	if errors.Is(err, secret.ErrNoKey) {
 		return nil, fmt.Errorf("%s does not exist; %s", d.KeyFile(), d.pullAdvice())
 	} else if err != nil {
 		return nil, err

@@ -108,12 +108,12 @@ func (h *host) run(ctx context.Context, input io.Reader, step string, args ...st
 // stream is like run, but passes all output on as it arrives. The script precedes the input, so that sudo logs only the
 // step and its arguments.
 func (h *host) stream(ctx context.Context, input io.Reader, out io.Writer, step string, args ...string) error {
-	words := "redfleet-deploy " + step
+	command := "redfleet-deploy " + step
 	for _, arg := range args {
-		words += " " + shellQuote(arg)
+		command += " " + shellQuote(arg)
 	}
 	input = io.MultiReader(strings.NewReader(hostScript), cmp.Or[io.Reader](input, strings.NewReader("")))
-	return h.execute(ctx, fmt.Sprintf(`eval "$(dd bs=1 count=%d 2>/dev/null)"`, len(hostScript)), words, input, out)
+	return h.execute(ctx, fmt.Sprintf(`eval "$(dd bs=1 count=%d 2>/dev/null)"`, len(hostScript)), command, input, out)
 }
 
 // shell runs a script that has no single quotes.

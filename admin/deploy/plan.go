@@ -118,7 +118,9 @@ func (d *directory) planPackages(p *hostPlan, h specfile.Host, f facts) error {
 		if own {
 			offered = append(offered, file.arch+" ."+file.format)
 		}
-		if file.format != f.format || file.arch != f.arch && file.arch != "all" || file.engine() != "" && !h.Has(specfile.RoleNode) {
+		installable := file.format == f.format && (file.arch == f.arch || file.arch == "all")
+		needed := file.engine() == "" || h.Has(specfile.RoleNode)
+		if !installable || !needed {
 			continue
 		}
 		fits = fits || own

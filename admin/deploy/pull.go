@@ -96,7 +96,8 @@ const skipped = "skipped "
 func (p *puller) inspectReachable(ctx context.Context) error {
 	p.ui.Progress("connecting to " + p.hostNames())
 	err := p.inspect(ctx, p.all)
-	if p.all = p.where(func(h *host) bool { return h.facts.files != nil }); err != nil && len(p.all) > 0 {
+	p.all = p.where(func(h *host) bool { return h.facts.files != nil })
+	if err != nil && len(p.all) > 0 {
 		p.notes = append(p.notes, skipped+err.Error())
 		return nil
 	}

@@ -40,7 +40,11 @@ func (r *run) replacing(h *host) bool {
 	old := h.Replaces
 	_, member := r.members[old]
 	_, proxy := r.state.Proxies[old]
-	return old != "" && (member || proxy || len(r.issuedRoles(old)) > 0 || len(groupsOf(specOf(r.state), old)) > 0 || isRemoving(r.state, old))
+	if old == "" {
+		return false
+	}
+	isNode := len(groupsOf(specOf(r.state), old)) > 0 || isRemoving(r.state, old)
+	return member || proxy || isNode || len(r.issuedRoles(old)) > 0
 }
 
 // takesName reports whether h is a new host with the name of a dead one.

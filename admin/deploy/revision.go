@@ -117,7 +117,9 @@ func (r record) next(text string, values map[string]string, by string, now time.
 func (r record) reverted(seen int, values map[string]string) (lines []string) {
 	for _, c := range r.Changes {
 		host, _, isPart := strings.Cut(c.Key, ": ")
-		if c.Revision > seen && values[c.Key] == c.Old && r.Values[c.Key] != c.Old && (!isPart || values[host] != "" && r.Values[host] != "") {
+		reverted := values[c.Key] == c.Old && r.Values[c.Key] != c.Old
+		hostInBoth := values[host] != "" && r.Values[host] != ""
+		if c.Revision > seen && reverted && (!isPart || hostInBoth) {
 			lines = append(lines, fmt.Sprintf("%s: %s would be %s instead of %s, which undoes a change by %s at %s", setup.HostsFile, c.Key,
 				cmp.Or(c.Old, "absent"), cmp.Or(r.Values[c.Key], "absent"), c.By, c.At.UTC().Format(time.DateTime+" MST")))
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
@@ -41,12 +42,10 @@ func (l *Lab) writeRecords(ctx context.Context, client *consul.Client) error {
 		}
 		ops = []consul.Op{consul.Create(keys.Spec(), spec)}
 	}
-	for len(ops) > 0 {
-		n := min(len(ops), consul.MaxTxnOps)
-		if _, err := client.Txn(ctx, ops[:n]...); err != nil {
+	for batch := range slices.Chunk(ops, consul.MaxTxnOps) {
+		if _, err := client.Txn(ctx, batch...); err != nil {
 			return fmt.Errorf("writing the lab's spec: %w", err)
 		}
-		ops = ops[n:]
 	}
 	return nil
 }
