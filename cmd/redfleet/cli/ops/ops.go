@@ -189,7 +189,7 @@ func printDrain(t *cmdutil.Terminal, r *admin.DrainResult) error {
 func newNode(app *cmdutil.App) *cobra.Command {
 	return cmdutil.Parent(&cobra.Command{
 		Use:     "node",
-		Short:   "List, drain, remove or replace nodes",
+		Short:   "Remove or replace a node",
 		Example: `  redfleet node remove n3 --replace-with n4`,
 	}, newNodeRemove(app))
 }

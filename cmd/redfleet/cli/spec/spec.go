@@ -214,7 +214,7 @@ func printApplied(t *cmdutil.Terminal, r *admin.ApplyResult) error {
 func newGroup(app *cmdutil.App) *cobra.Command {
 	return cmdutil.Parent(&cobra.Command{
 		Use:   "group",
-		Short: "List groups, print a group's ACL policy, reopen or remove a group, or purge its data",
+		Short: "Print a group's ACL policy, reopen or remove a group, or purge its data",
 		Example: `  redfleet group policy sessions
   redfleet group remove sessions`,
 	}, security.GroupPolicy(), newGroupReopen(app), newGroupRemove(app), newGroupPurge(app))
