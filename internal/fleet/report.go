@@ -1,7 +1,6 @@
 package fleet
 
 import (
-	"encoding/json"
 	"net"
 	"net/netip"
 	"time"
@@ -376,16 +375,5 @@ func (r *Report) Instance(id InstanceID) *InstanceReport {
 			return &r.Instances[i]
 		}
 	}
-	return nil
-}
-
-// UnmarshalJSON normalizes the node's address and host name with Host, because older agents report
-// them as configured. It also fills the aliases.
-func (r *Report) UnmarshalJSON(b []byte) error {
-	type plain Report
-	if err := json.Unmarshal(b, (*plain)(r)); err != nil {
-		return err
-	}
-	r.Address, r.Hostname = Host(r.Address), Host(r.Hostname)
 	return nil
 }

@@ -170,18 +170,6 @@ type SiteOperation struct {
 	Whole bool `json:"whole,omitempty"`
 }
 
-// NoInitialMaster is the InitialMaster entry of a standby. It is not a node name, so a coordinator
-// without site support elects no master.
-const NoInitialMaster = "(none: a standby needs a newer coordinator)"
-
-// Override returns the node that an operator chose as the group's initial master, or "".
-func (r *SpecRecord) Override(group string) string {
-	if node := strings.TrimSuffix(r.InitialMaster[group], NeedsNewer); node != NoInitialMaster {
-		return node
-	}
-	return ""
-}
-
 // Site returns a group's newest site state, or nil if it has no record or never had another site.
 func (st State) Site(group string) *SiteGoal {
 	rec, recorded := st.Groups[group]

@@ -183,11 +183,6 @@ func (v *validator) tls(path string, g GroupSpec) {
 	}
 }
 
-// NeedsNewer is appended to the InitialMaster entry, even an empty one, of a group created with TLS
-// or users. The result is not a node name, so a coordinator without these features elects no
-// master.
-const NeedsNewer = " (tls and users need a newer coordinator)"
-
 // CannotJoin returns why a node's agent, engine or modules do not allow it to join the group, or "".
 func (g Group) CannotJoin(spec GroupSpec, r Report) string {
 	onlySentinel := slices.Contains(spec.Sentinel.Nodes, r.Node) && !slices.Contains(spec.Nodes, r.Node)

@@ -44,25 +44,6 @@ type Line struct {
 	Destructive bool `json:"-"`
 }
 
-// displayNames translates the To of a line without a key for display. The stored values cannot change, because apply
-// compares them with plans that earlier versions have saved.
-var displayNames = strings.NewReplacer(
-	"made: ", "create: ",
-	"made anew", "recreate",
-	"taken down", "remove",
-	"its settings once more", "reapply settings",
-	"keys can go", "keys may be evicted",
-	"a change that had begun comes to its end", "complete the change in progress",
-	"the master moves", "switch over the master",
-	"the masters move", "switch over the masters",
-	"a sentinel more", "add a sentinel",
-	"a replica more", "add a replica",
-	"a sentinel less", "remove a sentinel",
-	"a replica less", "remove a replica",
-	"stays as it is", "no change",
-	"the sentinels get ", "switch the sentinels to ",
-)
-
 // Change describes the difference.
 func (l Line) Change() string {
 	if l.Key == "" {

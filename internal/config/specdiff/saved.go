@@ -1,7 +1,6 @@
 package specdiff
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -10,14 +9,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
-
-// savedFormat is the version of the plan format.
-const savedFormat = 1
-
-// maxSavedValues exceeds the JSON values in the largest allowed plan.
-const maxSavedValues = 250_000
 
 // Saved is a plan as `redfleet plan -o json` writes it, and as `redfleet apply` takes it. It holds no secret.
 type Saved struct {
@@ -96,27 +88,6 @@ func stateOf(fleetState fleet.State, lines []Line) map[string]string {
 		}
 	}
 	return state
-}
-
-// IsSaved reports whether text is a saved plan. TOML never starts with a brace.
-func IsSaved(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) }
-
-// ReadSaved parses a saved plan.
-func ReadSaved(name string, text []byte) (Saved, error) {
-	var s Saved
-	if textfile.CountJSONValues(text) > maxSavedValues {
-		return s, fmt.Errorf("%s has more than %d JSON values, too many for a plan; create one with redfleet plan FILE --out PLAN", name, maxSavedValues)
-	}
-	err := json.Unmarshal(text, &s)
-	switch {
-	case s.Format > savedFormat:
-		return s, fmt.Errorf("%s was saved by a newer redfleet (plan format %d); apply it with that version, or plan again", name, s.Format)
-	case err != nil && (s.Format > 0 || !json.Valid(text)):
-		return s, fmt.Errorf("%s is neither a TOML spec nor a complete plan (%w); create a plan with redfleet plan FILE --out PLAN", name, err)
-	case s.Format < 1 || s.Asked.Spec == "":
-		return s, fmt.Errorf("%s is JSON but not a plan; write specs in TOML, or create a plan with redfleet plan FILE --out PLAN", name)
-	}
-	return s, nil
 }
 
 // Outdated describes how the current state and plan lines differ from the saved ones.

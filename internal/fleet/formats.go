@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"strings"
 )
@@ -91,4 +92,32 @@ func (e *Event) MasterChange() (m Move, ok bool) {
 		m.To = m.To[:len(m.To)-1]
 	}
 	return m, e.What == MasterChangeText(m.To, m.From)
+}
+
+// NeedsNewer is appended to the InitialMaster entry, even an empty one, of a group created with TLS
+// or users. The result is not a node name, so a coordinator without these features elects no
+// master.
+const NeedsNewer = " (tls and users need a newer coordinator)"
+
+// NoInitialMaster is the InitialMaster entry of a standby. It is not a node name, so a coordinator
+// without site support elects no master.
+const NoInitialMaster = "(none: a standby needs a newer coordinator)"
+
+// Override returns the node that an operator chose as the group's initial master, or "".
+func (r *SpecRecord) Override(group string) string {
+	if node := strings.TrimSuffix(r.InitialMaster[group], NeedsNewer); node != NoInitialMaster {
+		return node
+	}
+	return ""
+}
+
+// UnmarshalJSON normalizes the node's address and host name with Host, because older agents report
+// them as configured. It also fills the aliases.
+func (r *Report) UnmarshalJSON(b []byte) error {
+	type plain Report
+	if err := json.Unmarshal(b, (*plain)(r)); err != nil {
+		return err
+	}
+	r.Address, r.Hostname = Host(r.Address), Host(r.Hostname)
+	return nil
 }
