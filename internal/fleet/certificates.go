@@ -187,13 +187,13 @@ const (
 // Certify holds the parameters of an OperationCertify. It is empty if the coordinator started the
 // operation.
 type Certify struct {
-	Add ClientCertificate `json:"add,omitzero"`
+	Add ClientCertificate `json:"add,omitzero" view:"own"`
 	// Revoke lists certificate IDs.
-	Revoke []string `json:"revoke,omitempty"`
+	Revoke []string `json:"revoke,omitempty" view:"own"`
 	// Authority is the user's CA. Its key is removed once the fleet's record has it.
-	Authority Authority `json:"authority,omitzero"`
+	Authority Authority `json:"authority,omitzero" view:"never"`
 	// Client is TLSAdoption.Client, until an OperationAdopt ends.
-	Client Authority `json:"client,omitzero"`
+	Client Authority `json:"client,omitzero" view:"never"`
 }
 
 // NoCertificates returns the message for a group that never had TLS.

@@ -25,10 +25,10 @@ const (
 type ClusterSpec struct {
 	// NodeTimeout is the time after which an unresponsive instance counts as failed
 	// (`cluster-node-timeout`), from 1s to 1h. Default: `"5s"`.
-	NodeTimeout Duration `toml:"node_timeout,omitzero" json:"node_timeout,omitempty"`
+	NodeTimeout Duration `toml:"node_timeout,omitzero" json:"node_timeout,omitempty" class:"settings"`
 	// Announce is the endpoint type in client redirects, one of `"address"` or `"hostname"`. Peers
 	// always use IP addresses. Default: `"address"`.
-	Announce string `toml:"announce,omitempty" json:"announce,omitempty"`
+	Announce string `toml:"announce,omitempty" json:"announce,omitempty" class:"fixed"`
 }
 
 // Copies returns the number of servers that hold each key.

@@ -1,8 +1,6 @@
 package fleet
 
 import (
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
 )
@@ -160,24 +158,4 @@ func (st State) Admin(group string) Purpose {
 		return ""
 	}
 	return ForAdmin
-}
-
-// CannotRestrictDefault returns why the running agents and proxies do not allow g's rules for the default user, or "".
-func (st State) CannotRestrictDefault(g GroupSpec) string {
-	const older = "the group has rules for the default user, and %s runs an older version: upgrade it first"
-	rules := g.DefaultRules()
-	for _, node := range slices.Concat(g.Nodes, g.Sentinel.Nodes) {
-		r, reports := st.Reports[node]
-		if (rules != nil || g.OpensDefault()) && reports && r.Problem == "" && !r.Report.KnowsDefaultUser {
-			return fmt.Sprintf(older, "the agent on "+node)
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(st.Proxies)) {
-		p := st.Proxies[name]
-		serves := p.Report.Keyless || slices.ContainsFunc(p.Report.Groups, func(its ProxyGroup) bool { return its.Group == g.Name })
-		if serves && p.Alive && !p.Report.KnowsDefaultUser && rules.DenyManagement() != "" {
-			return fmt.Sprintf(older, "proxy "+name)
-		}
-	}
-	return ""
 }

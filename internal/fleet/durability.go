@@ -63,13 +63,6 @@ func (g GroupSpec) WithDurability() Directives {
 	return out
 }
 
-// WithSettingsOf returns g with the server settings and engine of other.
-func (g GroupSpec) WithSettingsOf(other GroupSpec) GroupSpec {
-	g.Config, g.Durability, g.MaxLag = other.Config, other.Durability, other.MaxLag
-	g.Cluster.NodeTimeout, g.Modules = other.Cluster.NodeTimeout, other.Modules
-	return g.WithEngine(other.EngineSpec())
-}
-
 // durable returns the directives of the durability level.
 func (g GroupSpec) durable() map[string]string {
 	if g.Durability != Bounded && g.Durability != Acknowledged && g.Durability != Synchronous {

@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// Versions 0.1.0 and 0.2.0 store no codes, and match these texts instead. They also drop the codes when they rewrite a
-// record. Writers must therefore keep the texts unchanged. Only this file reads them.
+// Versions 0.1.0 and 0.2.0 stored these texts without codes, so they must stay unchanged. Only this file reads them.
 const (
 	// Unfit prefixes a message with CodePreflightFailed.
 	Unfit = "preflight found errors"
@@ -72,7 +71,7 @@ func (op Operation) ByCode() Code {
 		codeIf(strings.HasPrefix(op.By, BySystemd), CodeUnitStopping))
 }
 
-// OutcomeText returns op.Outcome without the prefix that earlier versions add, which repeats the phase.
+// OutcomeText returns op.Outcome without the prefix that earlier versions added, which repeats the phase.
 func (op Operation) OutcomeText() string { return strings.TrimPrefix(op.Outcome, "done: ") }
 
 // ParentID returns the ID of the operation that requested op, if any.
@@ -94,25 +93,24 @@ func (e *Event) MasterChange() (m Move, ok bool) {
 	return m, e.What == MasterChangeText(m.To, m.From)
 }
 
-// NeedsNewer is appended to the InitialMaster entry, even an empty one, of a group created with TLS
-// or users. The result is not a node name, so a coordinator without these features elects no
-// master.
-const NeedsNewer = " (tls and users need a newer coordinator)"
-
-// NoInitialMaster is the InitialMaster entry of a standby. It is not a node name, so a coordinator
-// without site support elects no master.
-const NoInitialMaster = "(none: a standby needs a newer coordinator)"
+// Releases up to 0.6.0 wrote these marks into InitialMaster, to keep even older coordinators from electing a master.
+const (
+	// securedSuffix follows the entry, even an empty one, of a group that was created with TLS, users or modules.
+	securedSuffix = " (tls and users need a newer coordinator)"
+	// standbyEntry is the entry of a standby.
+	standbyEntry = "(none: a standby needs a newer coordinator)"
+)
 
 // Override returns the node that an operator chose as the group's initial master, or "".
 func (r *SpecRecord) Override(group string) string {
-	if node := strings.TrimSuffix(r.InitialMaster[group], NeedsNewer); node != NoInitialMaster {
+	if node := strings.TrimSuffix(r.InitialMaster[group], securedSuffix); node != standbyEntry {
 		return node
 	}
 	return ""
 }
 
-// UnmarshalJSON normalizes the node's address and host name with Host, because older agents report
-// them as configured. It also fills the aliases.
+// UnmarshalJSON normalizes the node's address and host name with Host, because early releases stored
+// them as configured.
 func (r *Report) UnmarshalJSON(b []byte) error {
 	type plain Report
 	if err := json.Unmarshal(b, (*plain)(r)); err != nil {

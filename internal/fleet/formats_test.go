@@ -69,3 +69,18 @@ func TestSwitchoverEventIsRecognizedWithoutItsCode(t *testing.T) {
 		t.Errorf("older agents would not recognize %q", e.What)
 	}
 }
+
+func TestOverrideIgnoresStoredMarks(t *testing.T) {
+	t.Parallel()
+	for stored, want := range map[string]string{
+		"n2": "n2",
+		"n2 (tls and users need a newer coordinator)": "n2",
+		" (tls and users need a newer coordinator)":   "",
+		"(none: a standby needs a newer coordinator)": "",
+	} {
+		rec := SpecRecord{InitialMaster: map[string]string{"main": stored}}
+		if got := rec.Override("main"); got != want {
+			t.Errorf("%q is read as %q", stored, got)
+		}
+	}
+}

@@ -28,21 +28,21 @@ func InstanceStates() []InstanceState { return []InstanceState{Absent, Prepared,
 // Goal is the desired state of one node. Only the leader writes it, and it takes effect once
 // Control.Committed reaches its Epoch.
 type Goal struct {
-	Format    int            `json:"format"`
-	FleetID   string         `json:"fleet_id"`
-	Node      string         `json:"node"`
-	Epoch     uint64         `json:"epoch"`
-	Instances []InstanceGoal `json:"instances,omitempty"`
+	Format    int            `json:"format" view:"always"`
+	FleetID   string         `json:"fleet_id" view:"always"`
+	Node      string         `json:"node" view:"always"`
+	Epoch     uint64         `json:"epoch" view:"always"`
+	Instances []InstanceGoal `json:"instances,omitempty" view:"filtered"`
 	// Purge lists the groups whose data must be deleted.
-	Purge []Purge `json:"purge,omitempty"`
+	Purge []Purge `json:"purge,omitempty" view:"filtered"`
 	// Drained is set while the node is drained.
-	Drained *Drain `json:"drained,omitempty"`
+	Drained *Drain `json:"drained,omitempty" view:"always"`
 	// SpareChecks is set for an idle spare while dead nodes await their replacement.
-	SpareChecks []SpareCheck `json:"spare_checks,omitempty"`
+	SpareChecks []SpareCheck `json:"spare_checks,omitempty" view:"never"`
 	// Ancestors are the node's last goals before this one, oldest first. They reveal a restored Consul: see Omits.
-	Ancestors []GoalID `json:"ancestors,omitempty"`
+	Ancestors []GoalID `json:"ancestors,omitempty" view:"never"`
 	// Signature is made with the fleet key, so that a node cannot forge the goal that it offers back.
-	Signature string `json:"signature,omitempty"`
+	Signature string `json:"signature,omitempty" view:"never"`
 }
 
 // InstanceGoal is the desired state of one instance.
@@ -239,14 +239,14 @@ func (g *InstanceGoal) SentinelOn(node string) (Member, bool) { return member(g.
 // Control is the small record that every agent watches. It holds the fleet's identity and the
 // committed epoch.
 type Control struct {
-	Format int `json:"format"`
+	Format int `json:"format" view:"always"`
 	// FleetID is the fleet's identity (hazard K8), made with the first plan.
-	FleetID string `json:"fleet_id"`
+	FleetID string `json:"fleet_id" view:"always"`
 	// Committed is the epoch of the last complete plan. Goals with a higher epoch are not in effect
 	// yet.
-	Committed uint64 `json:"committed"`
+	Committed uint64 `json:"committed" view:"filtered"`
 	// Recipient is the public fleet key, used to detect a wrong key before a node joins.
-	Recipient string `json:"recipient,omitempty"`
+	Recipient string `json:"recipient,omitempty" view:"always"`
 }
 
 // NodesWithNewAddress returns the group's nodes whose address differs between before and g.

@@ -140,27 +140,27 @@ type Secret struct {
 
 // Event is one entry of the fleet's bounded history.
 type Event struct {
-	At time.Time `json:"at"`
+	At time.Time `json:"at" view:"always"`
 	// Who is the source. Node and Group are the subject. What is the message. Why is the cause.
-	Who   string `json:"who"`
-	Node  string `json:"node,omitempty"`
-	Group string `json:"group,omitempty"`
-	What  string `json:"what"`
-	Why   string `json:"why,omitempty"`
+	Who   string `json:"who" view:"always"`
+	Node  string `json:"node,omitempty" view:"always"`
+	Group string `json:"group,omitempty" view:"filtered"`
+	What  string `json:"what" view:"own"`
+	Why   string `json:"why,omitempty" view:"own"`
 	// Code identifies the message independently of its wording. Most events have none.
-	Code Code `json:"code,omitempty"`
+	Code Code `json:"code,omitempty" view:"own"`
 	// Outage is `degraded` or `down` if an unplanned outage of the group begins or changes with this event, and `over` if
 	// it ends. A node's event does not change an outage that has already begun.
-	Outage OutageStage `json:"outage,omitempty"`
+	Outage OutageStage `json:"outage,omitempty" view:"always"`
 	// SharedWhy is set if Why can mention other groups, as in an operation on several. Tokens for one group do not get it.
-	SharedWhy bool `json:"shared_why,omitempty"`
+	SharedWhy bool `json:"shared_why,omitempty" view:"never"`
 	// Kind is `failover`, `sentinel` or `trace`. Most events have none.
-	Kind EventKind `json:"kind,omitempty"`
+	Kind EventKind `json:"kind,omitempty" view:"always"`
 	// Move is set for `failover` events. Marks is set for `sentinel` and `trace` events, as input for `replay`.
-	Move  *Move        `json:"move,omitempty"`
-	Marks []TraceEvent `json:"marks,omitempty"`
+	Move  *Move        `json:"move,omitempty" view:"own"`
+	Marks []TraceEvent `json:"marks,omitempty" view:"own"`
 	// Audit is set for the additional kind EventAudit.
-	Audit *Audit `json:"audit,omitempty"`
+	Audit *Audit `json:"audit,omitempty" view:"filtered"`
 }
 
 // OutageStage is the state of a group during or after an outage.

@@ -8,12 +8,12 @@ import (
 // Locations says where the pods of a fleet on Kubernetes run. The Kubernetes operator writes it, because a pod cannot
 // read its node's labels, and because a member's Report.Zone has to remain the name of its Kubernetes node.
 type Locations struct {
-	Format int `json:"format"`
+	Format int `json:"format" view:"always"`
 	// Zones and ProxyZones hold the known zones of the members and the proxies, by name.
-	Zones      map[string]string `json:"zones,omitempty"`
-	ProxyZones map[string]string `json:"proxy_zones,omitempty"`
+	Zones      map[string]string `json:"zones,omitempty" view:"filtered"`
+	ProxyZones map[string]string `json:"proxy_zones,omitempty" view:"never"`
 	// Cordoned lists the members whose Kubernetes node is cordoned.
-	Cordoned []string `json:"cordoned,omitempty"`
+	Cordoned []string `json:"cordoned,omitempty" view:"filtered"`
 }
 
 // ZoneOf returns the zone that a node is in, or "". It decides what is near; Report.Zone decides what fails together.
@@ -31,7 +31,9 @@ func (st State) IsCordoned(node string) bool {
 
 // visibleTo returns the locations of a group's nodes.
 func (l Locations) visibleTo(nodes map[string]bool) Locations {
-	zones := maps.Clone(l.Zones)
-	maps.DeleteFunc(zones, func(node, _ string) bool { return !nodes[node] })
-	return Locations{Format: l.Format, Zones: zones, Cordoned: filter(l.Cordoned, func(n *string) bool { return nodes[*n] })}
+	v := visibleFields(l, false)
+	v.Zones = maps.Clone(l.Zones)
+	maps.DeleteFunc(v.Zones, func(node, _ string) bool { return !nodes[node] })
+	v.Cordoned = filter(l.Cordoned, func(n *string) bool { return nodes[*n] })
+	return v
 }

@@ -1,8 +1,6 @@
 package fleet
 
 import (
-	"slices"
-	"strings"
 	"time"
 )
 
@@ -16,20 +14,6 @@ const lostAfterMargin = Duration(3 * time.Second)
 // DetectsLoss reports whether lost_after is set, and short enough to act before the sentinels do (hazard S18).
 func (m Monitor) DetectsLoss() bool {
 	return m.LostAfter > 0 && m.LostAfter <= m.DownAfter/4 && m.DownAfter >= MinEvidence
-}
-
-// CannotDetectLoss returns why the agents of a group cannot follow its lost_after, or "".
-func (st State) CannotDetectLoss(g GroupSpec) string {
-	var older []string
-	for _, node := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Nodes, g.Sentinel.Nodes)))) {
-		if r, reports := st.Reports[node]; reports && r.Problem == "" && !r.Report.KnowsLostAfter {
-			older = append(older, node)
-		}
-	}
-	if g.Sentinel.LostAfter == 0 || len(older) == 0 {
-		return ""
-	}
-	return "the agent on " + strings.Join(older, ", ") + " is too old for lost_after: upgrade it first, or remove the setting"
 }
 
 func (v *validator) lostAfter(path string, g GroupSpec) {

@@ -94,96 +94,96 @@ const (
 // abort it before it starts. The leader writes everything else, so the operation survives a closed
 // terminal. All writes use CAS.
 type Operation struct {
-	Format int           `json:"format"`
-	ID     string        `json:"id"`
-	Kind   OperationKind `json:"kind"`
-	By     string        `json:"by,omitempty"`
-	At     time.Time     `json:"at"`
+	Format int           `json:"format" view:"always"`
+	ID     string        `json:"id" view:"always"`
+	Kind   OperationKind `json:"kind" view:"always"`
+	By     string        `json:"by,omitempty" view:"always"`
+	At     time.Time     `json:"at" view:"always"`
 	// Code and Parent identify an automatic requester. See ByCode and ParentID.
-	Code   Code   `json:"by_code,omitempty"`
-	Parent string `json:"parent,omitempty"`
+	Code   Code   `json:"by_code,omitempty" view:"always"`
+	Parent string `json:"parent,omitempty" view:"always"`
 	// Node is the affected node. With is its replacement: empty for none, or equal to Node for a
 	// new host of the same name.
-	Node string `json:"node"`
-	With string `json:"with,omitempty"`
+	Node string `json:"node" view:"always"`
+	With string `json:"with,omitempty" view:"always"`
 	// To is a switchover's target node. Node may then be empty, meaning the current master.
-	To string `json:"to,omitempty"`
+	To string `json:"to,omitempty" view:"always"`
 	// Favored is the preferred node that a switchover without To promotes if it can.
-	Favored string `json:"favored,omitempty"`
+	Favored string `json:"favored,omitempty" view:"always"`
 	// Release makes a switchover end an operator's choice of the master instead of moving it.
-	Release bool `json:"release,omitempty"`
+	Release bool `json:"release,omitempty" view:"always"`
 	// Into is the group that a restore or an import fills. It is not among Groups, because it does not change what the
 	// group runs. Renewals counts how often the command has confirmed that it still runs.
-	Into     string `json:"into,omitempty"`
-	Renewals int    `json:"renewals,omitempty"`
+	Into     string `json:"into,omitempty" view:"filtered"`
+	Renewals int    `json:"renewals,omitempty" view:"never"`
 	// Skip lists the groups that a drain ignores. A drain's deadline is Within.
-	Skip []string `json:"skip,omitempty"`
+	Skip []string `json:"skip,omitempty" view:"never"`
 	// Before holds the previous group specs, for rollback.
-	Before []GroupSpec `json:"before,omitempty"`
+	Before []GroupSpec `json:"before,omitempty" view:"never"`
 	// Marks holds the groups' other previous SpecRecord entries; nil if not recorded.
-	Marks *SpecEntries `json:"marks,omitempty"`
+	Marks *SpecEntries `json:"marks,omitempty" view:"never"`
 	// Added lists the groups that the operation added to the spec. An abort removes them.
-	Added []string `json:"added,omitempty"`
+	Added []string `json:"added,omitempty" view:"never"`
 	// Agreed is the user who confirmed that no client needs the shared sentinels.
-	Agreed string `json:"agreed,omitempty"`
+	Agreed string `json:"agreed,omitempty" view:"always"`
 	// Force lists the checks that a switchover skips. Within is the time allowed for the group to
 	// become healthy afterwards.
-	Force  []string `json:"force,omitempty"`
-	Within Duration `json:"within,omitempty"`
+	Force  []string `json:"force,omitempty" view:"always"`
+	Within Duration `json:"within,omitempty" view:"always"`
 	// SkipGates lists the gates that an operator disabled. A rollout has them in Rollout.
-	SkipGates []Gate `json:"skip_gates,omitempty"`
+	SkipGates []Gate `json:"skip_gates,omitempty" view:"always"`
 	// Extend is set if a drain's deadline is the default, which does not expire while a server makes progress.
-	Extend bool `json:"extend,omitempty"`
+	Extend bool `json:"extend,omitempty" view:"always"`
 	// Drill is the lock session of the drill that requested this failover.
-	Drill string `json:"drill,omitempty"`
+	Drill string `json:"drill,omitempty" view:"never"`
 	// Ask is the name of the submission that created the operation, if any.
-	Ask string `json:"ask,omitempty"`
+	Ask string `json:"ask,omitempty" view:"always"`
 	// Cluster is set for a cluster operation.
-	Cluster ClusterOperation `json:"cluster,omitzero"`
+	Cluster ClusterOperation `json:"cluster,omitzero" view:"own"`
 	// Site is set for a site promotion or demotion.
-	Site SiteOperation `json:"site,omitzero"`
+	Site SiteOperation `json:"site,omitzero" view:"own"`
 	// Resync is set for an OperationResync.
-	Resync Resync `json:"resync,omitzero"`
+	Resync Resync `json:"resync,omitzero" view:"own"`
 	// Cutover is set for an OperationCutover.
-	Cutover Cutover `json:"cutover,omitzero"`
+	Cutover Cutover `json:"cutover,omitzero" view:"never"`
 	// MemoryLimit makes an OperationSettings raise the group's chosen memory limit, for a restore or an import.
-	MemoryLimit int64 `json:"memory_limit,omitempty"`
+	MemoryLimit int64 `json:"memory_limit,omitempty" view:"never"`
 	// Certify holds the parameters of a certificate change.
-	Certify Certify `json:"certify,omitzero"`
+	Certify Certify `json:"certify,omitzero" view:"nested"`
 	// Rotation holds the parameters of a rotation.
-	Rotation Rotation `json:"rotation,omitzero"`
+	Rotation Rotation `json:"rotation,omitzero" view:"nested"`
 	// Rollout holds the parameters of a rollout. Canary is its first server, during the soak.
-	Rollout Rollout `json:"rollout,omitzero"`
-	Canary  Canary  `json:"canary,omitzero"`
+	Rollout Rollout `json:"rollout,omitzero" view:"always"`
+	Canary  Canary  `json:"canary,omitzero" view:"never"`
 	// Windows lists a rollout's switchover windows. Part is the rollout whose window a switchover
 	// belongs to.
-	Windows []Window `json:"windows,omitempty"`
-	Part    string   `json:"part,omitempty"`
+	Windows []Window `json:"windows,omitempty" view:"always"`
+	Part    string   `json:"part,omitempty" view:"always"`
 	// Groups lists the affected groups.
-	Groups []string       `json:"groups,omitempty"`
-	Phase  OperationPhase `json:"phase"`
+	Groups []string       `json:"groups,omitempty" view:"filtered"`
+	Phase  OperationPhase `json:"phase" view:"always"`
 	// Since is when the phase began, by the coordinator's clock.
-	Since time.Time `json:"since,omitzero"`
+	Since time.Time `json:"since,omitzero" view:"always"`
 	// Paused is the user who paused the operation.
-	Paused string `json:"paused,omitempty"`
+	Paused string `json:"paused,omitempty" view:"always"`
 	// Halted is set from a failure, described in Waits, until the operation is resumed. Resumed
 	// then restarts the phase's timer.
-	Halted  bool `json:"halted,omitempty"`
-	Resumed bool `json:"resumed,omitempty"`
+	Halted  bool `json:"halted,omitempty" view:"always"`
+	Resumed bool `json:"resumed,omitempty" view:"always"`
 	// Waits describes what the phase is waiting for, if anything.
-	Waits string `json:"waits,omitempty"`
+	Waits string `json:"waits,omitempty" view:"own"`
 	// AwaitsUndrain is the drained node that Waits refers to, if any. SetWaits clears it.
-	AwaitsUndrain string `json:"awaits_undrain,omitempty"`
+	AwaitsUndrain string `json:"awaits_undrain,omitempty" view:"never"`
 	// Gate is the gate that Waits refers to, or that refused the operation. SetWaits clears it.
-	Gate Gate `json:"gate,omitempty"`
+	Gate Gate `json:"gate,omitempty" view:"always"`
 	// Outcome describes what was done, or why nothing was.
-	Outcome string `json:"outcome,omitempty"`
+	Outcome string `json:"outcome,omitempty" view:"own"`
 	// Refused is set if the operation ended without being carried out.
-	Refused bool `json:"refused,omitempty"`
+	Refused bool `json:"refused,omitempty" view:"always"`
 	// Aborted is set with Refused if an operator cancelled the operation.
-	Aborted bool `json:"aborted,omitempty"`
+	Aborted bool `json:"aborted,omitempty" view:"always"`
 	// Result is the kind-specific result for the requesting command.
-	Result json.RawMessage `json:"result,omitempty"`
+	Result json.RawMessage `json:"result,omitempty" view:"own"`
 }
 
 // SetWaits replaces what op is waiting for.
@@ -303,7 +303,7 @@ type Move struct {
 	From  string `json:"from,omitempty"`
 	To    string `json:"to"`
 	Shard int    `json:"shard,omitempty"`
-	// ReplID is the replication ID that the promotion generated. Only agents record it.
+	// ReplID is the replication ID that the promotion generated. Only agents record it, and older ones do not.
 	ReplID string `json:"replid,omitempty"`
 }
 

@@ -15,23 +15,10 @@ const Protocol = 7
 // OldestProtocol is that of 0.6.0, the oldest release that this version can run beside.
 const OldestProtocol = 6
 
-// AgentSetting returns the first key of g that an agent below protocol 7 would ignore, or "".
-func (g GroupSpec) AgentSetting() string {
-	if g.OnIsolation != "" {
-		return "on_isolation"
-	}
-	return ""
-}
-
-// Protocol7Setting returns the first key of g that a coordinator below protocol 7 would drop, or "".
-func (g GroupSpec) Protocol7Setting() string {
-	return g.AgentSetting()
-}
-
 // WhyTooOld returns why a node's agent would ignore a setting of g, or "".
 func (g GroupSpec) WhyTooOld(r Report) string {
-	key := g.AgentSetting()
-	if key == "" || r.Protocol >= 7 {
+	key := g.NewerKey(r.Protocol)
+	if key == "" {
 		return ""
 	}
 	return "the group has " + key + ", and the agent on " + r.Node + " runs an older version: upgrade it first"

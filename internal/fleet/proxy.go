@@ -120,20 +120,12 @@ type ProxyReport struct {
 	OptionalClientCerts bool `json:"optional_client_certs,omitempty"`
 	// Keyless is set if it serves all groups, and has no key for those that are created later.
 	Keyless bool `json:"keyless,omitempty"`
-	// KnowsDefaultUser is set if it supports Route.AvoidDefault.
-	KnowsDefaultUser bool `json:"knows_default_user,omitempty"`
 	// HoldsVirtual reports whether the host currently has Virtual.
 	HoldsVirtual *bool `json:"holds_virtual,omitempty"`
 	// DeletedBinary is set if its binary was deleted or replaced after it started.
 	DeletedBinary bool `json:"deleted_binary,omitempty"`
 	// Balancer is its load balancer, if it has one.
 	Balancer Balancer `json:"balancer,omitzero"`
-	// KnowsSynchronous is set if the proxy supports Route.Synchronous.
-	KnowsSynchronous bool `json:"knows_synchronous,omitempty"`
-	// KnowsSamples is set if the proxy answers `redfleet clients`.
-	KnowsSamples bool `json:"knows_samples,omitempty"`
-	// KnowsCutover is set if the proxy supports Route.Inherited.
-	KnowsCutover bool `json:"knows_cutover,omitempty"`
 	// Former has an entry for each former group whose addresses the proxy serves from another group.
 	Former []ProxyGroup `json:"former,omitempty"`
 	// Zone is the zone that the proxy runs in, if it knows.

@@ -8,14 +8,6 @@ const (
 	shortPromoteAfter = Duration(2 * time.Minute)
 )
 
-// WithPoliciesOf returns g with the keys of other that the leader reads directly from the spec, so that changing them
-// needs no operation.
-func (g GroupSpec) WithPoliciesOf(other GroupSpec) GroupSpec {
-	g.ReplaceAfter, g.ReplaceOntoSurvivors, g.PromoteAfter = other.ReplaceAfter, other.ReplaceOntoSurvivors, other.PromoteAfter
-	g.PreferredMaster, g.AnnounceZone = other.PreferredMaster, other.AnnounceZone
-	return g
-}
-
 // recoveryPolicy validates the keys that say when the leader gives up on a dead node.
 func (v *validator) recoveryPolicy(path string, g GroupSpec) {
 	v.replaceAfter(path+".replace_after", g.ReplaceAfter)

@@ -9,85 +9,62 @@ import (
 // Report holds the facts that one agent observed, under 4 KiB with one group. It is written on
 // every change, and every 90 s as a heartbeat.
 type Report struct {
-	Format int    `json:"format"`
-	Node   string `json:"node"`
+	Format int    `json:"format" view:"always"`
+	Node   string `json:"node" view:"always"`
 	// Version is the agent's redfleet version. Agents up to 0.5.0 omit it.
-	Version string `json:"version,omitempty"`
+	Version string `json:"version,omitempty" view:"always"`
 	// Protocol is the agent's Protocol, or 0 up to version 0.6.0.
-	Protocol int `json:"protocol,omitempty"`
+	Protocol int `json:"protocol,omitempty" view:"always"`
 	// Agent is generated at first start and kept in the state directory. Boot is generated at every
 	// start. Together they detect two agents with one name (hazard M4).
-	Agent     string `json:"agent"`
-	Boot      string `json:"boot"`
-	MachineID string `json:"machine_id,omitempty"`
-	Address   string `json:"address"`
-	Hostname  string `json:"hostname,omitempty"`
+	Agent     string `json:"agent" view:"always"`
+	Boot      string `json:"boot" view:"always"`
+	MachineID string `json:"machine_id,omitempty" view:"always"`
+	Address   string `json:"address" view:"always"`
+	Hostname  string `json:"hostname,omitempty" view:"always"`
 	// HTTP is the host:port on which the agent serves Consul's checks. No instance can use it.
-	HTTP string `json:"http,omitempty"`
+	HTTP string `json:"http,omitempty" view:"always"`
 	// At is the node's wall clock when the report was made.
-	At time.Time `json:"at"`
+	At time.Time `json:"at" view:"always"`
 	// News is the number of the agent's latest change marker (Keys.News), or 0 if it writes none.
-	News int64 `json:"news,omitempty"`
+	News int64 `json:"news,omitempty" view:"always"`
 	// FleetID is the identity on the node's disk; empty before the first goal.
-	FleetID string `json:"fleet_id,omitempty"`
+	FleetID string `json:"fleet_id,omitempty" view:"always"`
 	// Epoch is the highest goal epoch that the node ever accepted.
-	Epoch uint64 `json:"epoch"`
+	Epoch uint64 `json:"epoch" view:"always"`
 	// Problem is the reason why the node does not follow its goal, if any. See ProblemCode for Code.
-	Problem string `json:"problem,omitempty"`
-	Code    Code   `json:"problem_code,omitempty"`
-	Zone    string `json:"zone,omitempty"`
+	Problem string `json:"problem,omitempty" view:"always"`
+	Code    Code   `json:"problem_code,omitempty" view:"always"`
+	Zone    string `json:"zone,omitempty" view:"always"`
 	// Cores and Memory (in bytes) describe the host.
-	Cores  int   `json:"cores,omitempty"`
-	Memory int64 `json:"memory,omitempty"`
-	// KnowsTLS is set if the agent supports TLS and users.
-	KnowsTLS bool `json:"knows_tls,omitempty"`
-	// KnowsSecureSite is set if the agent supports a second site together with TLS or internal users.
-	KnowsSecureSite bool `json:"knows_secure_site,omitempty"`
-	// KnowsLostAfter is set if the agent supports lost_after.
-	KnowsLostAfter bool `json:"knows_lost_after,omitempty"`
-	// KnowsSynchronous is set if the agent supports that durability level.
-	KnowsSynchronous bool `json:"knows_synchronous,omitempty"`
-	// KnowsStats is set if the agent serves statistics. HTTPSIssuer identifies its certificate's issuer if it uses HTTPS.
-	KnowsStats  bool   `json:"knows_stats,omitempty"`
-	HTTPSIssuer string `json:"https_issuer,omitempty"`
-	// KnowsModules is set if the agent supports modules. Modules lists those that the node has.
-	KnowsModules bool     `json:"knows_modules,omitempty"`
-	Modules      []string `json:"modules,omitempty"`
+	Cores  int   `json:"cores,omitempty" view:"always"`
+	Memory int64 `json:"memory,omitempty" view:"always"`
+	// HTTPSIssuer identifies the issuer of the agent's certificate if it uses HTTPS.
+	HTTPSIssuer string `json:"https_issuer,omitempty" view:"always"`
+	// Modules lists the modules that the node has.
+	Modules []string `json:"modules,omitempty" view:"always"`
 	// Labels come from the agent's configuration file.
-	Labels map[string]string `json:"labels,omitempty"`
-	// KnowsSocket is set if the agent supports unixsocket.
-	KnowsSocket bool `json:"knows_socket,omitempty"`
-	// KnowsSpareChecks is set if the agent runs Goal.SpareChecks. SpareChecks holds the errors of each finished one by
-	// its node, or an empty text if it passed.
-	KnowsSpareChecks bool              `json:"knows_spare_checks,omitempty"`
-	SpareChecks      map[string]string `json:"spare_checks,omitempty"`
+	Labels map[string]string `json:"labels,omitempty" view:"always"`
+	// SpareChecks holds the errors of each finished check of Goal.SpareChecks by its node,
+	// or an empty text if it passed.
+	SpareChecks map[string]string `json:"spare_checks,omitempty" view:"never"`
 	// Priority breaks ties in the election: lower first, as in Redis.
-	Priority  int              `json:"priority,omitempty"`
-	Engines   []EngineReport   `json:"engines,omitempty"`
-	Instances []InstanceReport `json:"instances,omitempty"`
+	Priority  int              `json:"priority,omitempty" view:"always"`
+	Engines   []EngineReport   `json:"engines,omitempty" view:"always"`
+	Instances []InstanceReport `json:"instances,omitempty" view:"filtered"`
 	// OtherEngines lists the engines in the engines directory, newest first.
-	OtherEngines []EngineReport `json:"beside,omitempty"`
+	OtherEngines []EngineReport `json:"beside,omitempty" view:"always"`
 	// Foreign lists unmanaged servers and sentinels, for `redfleet adopt`. Adopted ones are in
 	// Instances.
-	Foreign []Unmanaged `json:"foreign,omitempty"`
-	// KnowsSecureAdoption is set if the agent supports the password hashes and certificates of adopted groups.
-	KnowsSecureAdoption bool `json:"knows_secure_adoption,omitempty"`
-	// KnowsDefaultUser is set if the agent supports GroupSpec.DefaultUser.
-	KnowsDefaultUser bool `json:"knows_default_user,omitempty"`
-	// KnowsSentinelAccess is set if the agent supports Monitor.Closing and Secret.Sentinel.
-	KnowsSentinelAccess bool `json:"knows_sentinel_access,omitempty"`
-	// KnowsFaultResponses is set if the agent supports Monitor.OnReplicaError and Monitor.OnSlowDisk.
-	KnowsFaultResponses bool `json:"knows_fault_responses,omitempty"`
-	// KnowsCutover is set if the agent supports InstanceGoal.Cutover.
-	KnowsCutover bool `json:"knows_cutover,omitempty"`
+	Foreign []Unmanaged `json:"foreign,omitempty" view:"filtered"`
 	// Keys lists the agent's fleet keys by public key.
-	Keys []string `json:"keys,omitempty"`
+	Keys []string `json:"keys,omitempty" view:"always"`
 	// OwnKey is set if the agent has only node keys derived from Keys.
-	OwnKey bool `json:"own_key,omitempty"`
+	OwnKey bool `json:"own_key,omitempty" view:"always"`
 	// Newer is an encrypted secret on disk that is newer than the goal's version.
-	Newer *Secret `json:"newer,omitempty"`
+	Newer *Secret `json:"newer,omitempty" view:"never"`
 	// DeletedBinary lists the node's daemons, by unit, whose binary was deleted or replaced after they started.
-	DeletedBinary []string `json:"deleted_binary,omitempty"`
+	DeletedBinary []string `json:"deleted_binary,omitempty" view:"always"`
 }
 
 // EngineReport is one engine installed on a node.
@@ -354,10 +331,6 @@ type SeenInstance struct {
 	// Priority is a replica's slave-priority.
 	Priority int `json:"priority,omitempty"`
 }
-
-// ReportsSettings reports whether the agent fills in RedisReport.Settings. Version 0.1.0 does not,
-// and is recognized by its empty HTTP.
-func (r *Report) ReportsSettings() bool { return r.HTTP != "" }
 
 // HTTPAddress returns the host:port at which other nodes reach the agent's HTTP server.
 func (r *Report) HTTPAddress() string {

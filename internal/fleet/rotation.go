@@ -31,19 +31,19 @@ const (
 // earlier rotation.
 type Rotation struct {
 	// Sealed is the encrypted new password, until the group's secret has it.
-	Sealed string `json:"sealed,omitempty"`
+	Sealed string `json:"sealed,omitempty" view:"never"`
 	// User is the user of an OperationRotateUser.
-	User string `json:"user,omitempty"`
+	User string `json:"user,omitempty" view:"own"`
 	// Back rolls back to the previous password.
-	Back bool `json:"back,omitempty"`
+	Back bool `json:"back,omitempty" view:"always"`
 	// Grace is how long clients have to switch.
-	Grace Duration `json:"grace,omitempty"`
+	Grace Duration `json:"grace,omitempty" view:"always"`
 	// Without lists nodes to skip while they are offline.
-	Without []string `json:"without,omitempty"`
+	Without []string `json:"without,omitempty" view:"always"`
 	// Recipient is the public key that OperationRekey encrypts for.
-	Recipient string `json:"recipient,omitempty"`
+	Recipient string `json:"recipient,omitempty" view:"always"`
 	// KeyNodes are the nodes of OperationNodeKeys.
-	KeyNodes []string `json:"machines,omitempty"`
+	KeyNodes []string `json:"machines,omitempty" view:"always"`
 }
 
 // Rotates reports whether op changes only secrets, and so can run alongside other operations.

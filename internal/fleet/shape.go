@@ -5,15 +5,6 @@ import (
 	"slices"
 )
 
-// WithShapeOf returns g with the shape of other: topology, members, Sentinel settings and service
-// name.
-func (g GroupSpec) WithShapeOf(other GroupSpec) GroupSpec {
-	g.Topology, g.Nodes, g.Prefer, g.Service = other.Topology, other.Nodes, other.Prefer, other.Service
-	g.Sentinel, g.OnCrash, g.OnIsolation = other.Sentinel, other.OnCrash, other.OnIsolation
-	g.OnReplicaError, g.OnSlowDisk = other.OnReplicaError, other.OnSlowDisk
-	return g
-}
-
 // SameShape reports whether two groups have the same shape. It ignores Prefer, which affects only
 // the initial master.
 func (g GroupSpec) SameShape(other GroupSpec) bool {
@@ -26,7 +17,8 @@ func (g GroupSpec) SameMembers(other GroupSpec) bool {
 	return SameNames(g.Nodes, other.Nodes) && SameNames(g.Sentinel.Nodes, other.Sentinel.Nodes)
 }
 
-// Monitor returns the group's Sentinel settings.
+// Monitor returns the group's Sentinel settings. It runs in the leader's loop, so it and WithMonitor avoid reflection.
+// Tests hold both to ShapeKeys.
 func (g GroupSpec) Monitor() Monitor {
 	s := g.Sentinel
 	m := Monitor{MasterName: s.MasterName, Quorum: s.Quorum, DownAfter: s.DownAfter, FailoverTimeout: s.FailoverTimeout,
@@ -68,16 +60,7 @@ type Joining struct {
 	Await bool `json:"await,omitempty"`
 }
 
-// WithSizeOf returns g with the nodes and the shard, replica and instance counts of other.
-func (g GroupSpec) WithSizeOf(other GroupSpec) GroupSpec {
-	g.Nodes = other.Nodes
-	g.Shards = other.Shards
-	g.Replicas = other.Replicas
-	g.Instances = other.Instances
-	return g
-}
-
-// SameSize reports whether two clusters agree on the fields that WithSizeOf copies.
+// SameSize reports whether two clusters agree on their SizeKeys.
 func (g GroupSpec) SameSize(other GroupSpec) bool {
 	return SameNames(g.Nodes, other.Nodes) && g.Shards == other.Shards && g.Copies() == other.Copies() && g.Instances == other.Instances
 }

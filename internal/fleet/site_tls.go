@@ -7,11 +7,6 @@ func (g GroupSpec) SecuresSite() bool {
 	return g.Site != nil && (g.UsesTLS() || g.WantsOwnUsers() != NoOwnUsers || g.Topology == Cluster)
 }
 
-// NoSecureSite returns the message for an agent without Report.KnowsSecureSite.
-func NoSecureSite(node string) string {
-	return "the agent on " + node + " is too old to combine a second site with TLS, own_users or a cluster: upgrade it first"
-}
-
 // UpdateTrust returns the instruction that makes the other site trust this site's current issuers.
 func UpdateTrust(group string) string {
 	return "set trust in the other site's [group.site] to the output of redfleet tls ca " + group + " at this site"

@@ -12,11 +12,3 @@ func SocketSwitch(name string, values []string) (on, ok bool) {
 	}
 	return values[0] == "yes", values[0] == "yes" || values[0] == "no"
 }
-
-// CannotHaveSocket returns why a node's agent would fail to start the group's server, or "".
-func (g GroupSpec) CannotHaveSocket(r Report) string {
-	if r.Node == "" || r.KnowsSocket || g.Config.Value(SocketDirective) == "" {
-		return ""
-	}
-	return "the agent on " + r.Node + " is too old for unixsocket: upgrade it first"
-}

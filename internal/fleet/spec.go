@@ -12,138 +12,140 @@ import (
 // rest and Validate checks it.
 type Spec struct {
 	// Fleet identifies the fleet. Required.
-	Fleet FleetSpec `toml:"fleet" json:"fleet"`
+	Fleet FleetSpec `toml:"fleet" json:"fleet" view:"nested"`
 	// Groups lists the groups. A fleet that is about to adopt its groups has none.
-	Groups []GroupSpec `toml:"group,omitempty" json:"groups"`
+	Groups []GroupSpec `toml:"group,omitempty" json:"groups" view:"filtered"`
 }
 
 // FleetSpec names the fleet; its records live under redfleet/<name>/ in Consul.
 type FleetSpec struct {
 	// Name is the fleet name. The records are stored in Consul under `redfleet/NAME/`. Required.
-	Name string `toml:"name" json:"name"`
+	Name string `toml:"name" json:"name" view:"always"`
 }
 
 // GroupSpec describes a master with its replicas and any sentinels, or a cluster.
+//
+// See KeyClass for the `class` and `protocol` tags.
 type GroupSpec struct {
 	// Name is the group name, unique in the fleet. Required.
-	Name string `toml:"name" json:"name"`
+	Name string `toml:"name" json:"name" class:"fixed"`
 	// Topology is one of `"sentinel"`, `"cluster"` or `"replication"`, which has no automatic
 	// failover. Default: `"sentinel"`.
-	Topology Topology `toml:"topology,omitempty" json:"topology"`
+	Topology Topology `toml:"topology,omitempty" json:"topology" class:"shape"`
 	// Engine is one of `"redis"` or `"valkey"`, or [a table with a
 	// version](docs/reference/spec.md#groupengine). Default: `"redis"`.
-	Engine string `toml:"engine,omitempty" json:"engine"`
+	Engine string `toml:"engine,omitempty" json:"engine" class:"settings"`
 	// Nodes is the list of the nodes that run the servers. Required without `place`.
-	Nodes []string `toml:"nodes" json:"nodes"`
+	Nodes []string `toml:"nodes" json:"nodes" class:"shape,size"`
 	// Place selects the nodes [by label](docs/reference/spec.md#groupplace) instead.
-	Place *Placement `toml:"place,omitempty" json:"-"`
+	Place *Placement `toml:"place,omitempty" json:"-" class:"fixed"`
 	// Port is the server port. In a cluster, the port of the first instance on each node. Default:
 	// `6379`.
-	Port int `toml:"port,omitzero" json:"port"`
+	Port int `toml:"port,omitzero" json:"port" class:"fixed"`
 	// Password is the [source of the password](docs/reference/spec.md#grouppassword). A new group
 	// always has a password. Default: `{ generate = true }`.
-	Password PasswordSpec `toml:"password,omitempty" json:"password"`
+	Password PasswordSpec `toml:"password,omitempty" json:"password" class:"initial"`
 	// Service is the Consul service name, unique in the fleet. The supplied ACL policies only allow
 	// names that start with the fleet name. Default: `"FLEET-GROUP"`.
-	Service string `toml:"service,omitempty" json:"service"`
+	Service string `toml:"service,omitempty" json:"service" class:"shape"`
 	// Prefer is the node to elect as the first master, unless existing data decides the election.
 	// Not allowed with `place` or in a cluster.
-	Prefer string `toml:"prefer,omitempty" json:"prefer,omitempty"`
+	Prefer string `toml:"prefer,omitempty" json:"prefer,omitempty" class:"shape,initial"`
 	// TLS is the [TLS mode](docs/security/tls.md), one of `"off"`, `"both"` (plaintext and TLS) or
 	// `"on"` (TLS only). Default: `"off"`.
 	//
 	// "off" is stored as "".
-	TLS TLSStage `toml:"tls,omitempty" json:"tls,omitempty"`
+	TLS TLSStage `toml:"tls,omitempty" json:"tls,omitempty" class:"tls"`
 	// TLSPort is the TLS port in mode `"both"` and during a change of mode. Default: `port` + 500.
 	//
 	// Read it with SecondPort.
-	TLSPort int `toml:"tls_port,omitzero" json:"tls_port,omitempty"`
+	TLSPort int `toml:"tls_port,omitzero" json:"tls_port,omitempty" class:"tls"`
 	// OnCrash is the response to a crash of the master process, one of `"failover"` or `"restart"`.
 	// Sentinel groups only. `"failover"` requests a failover immediately if `down_after` is at
 	// least 3s and a replica is in sync. `"restart"` tries to restart the master in place, which
 	// needs a `down_after` of at least 5s to succeed reliably. Default: `"failover"`.
-	OnCrash string `toml:"on_crash,omitempty" json:"on_crash,omitempty"`
+	OnCrash string `toml:"on_crash,omitempty" json:"on_crash,omitempty" class:"shape"`
 	// OnIsolation is what a master does if it is [cut off from its group](docs/operations/guarantees.md#two-masters), one of
 	// `"pause"` or `"continue"`. With `"continue"`, it acknowledges writes that are lost when the partition heals.
 	// Sentinel groups only. Caches never pause. Default: `"pause"`.
 	//
 	// "pause" is stored as "".
-	OnIsolation string `toml:"on_isolation,omitempty" json:"on_isolation,omitempty"`
+	OnIsolation string `toml:"on_isolation,omitempty" json:"on_isolation,omitempty" class:"shape" protocol:"7"`
 	// OnDrift is the policy for manually changed settings, one of `"leave"` or `"revert"`. Default:
 	// `"leave"`.
-	OnDrift string `toml:"on_drift,omitempty" json:"on_drift,omitempty"`
+	OnDrift string `toml:"on_drift,omitempty" json:"on_drift,omitempty" class:"drift"`
 	// ReplaceAfter is how long a node must be dead before a [spare replaces
 	// it](docs/guides/maintenance.md#replace-dead-nodes-automatically), at least 10s. Default: off.
-	ReplaceAfter Duration `toml:"replace_after,omitzero" json:"replace_after,omitempty"`
+	ReplaceAfter Duration `toml:"replace_after,omitzero" json:"replace_after,omitempty" class:"policy"`
 	// ReplaceOntoSurvivors lets `replace_after` rebuild a dead node's servers on the other nodes if no spare is
 	// suitable. Cluster only. Default: `false`.
-	ReplaceOntoSurvivors bool `toml:"replace_onto_survivors,omitempty" json:"replace_onto_survivors,omitempty"`
+	ReplaceOntoSurvivors bool `toml:"replace_onto_survivors,omitempty" json:"replace_onto_survivors,omitempty" class:"policy"`
 	// PromoteAfter is how long a replica waits for its master's node after a [cold
 	// start](docs/operations/disaster-recovery.md#a-masters-node-does-not-return) before it takes over, at least 10s.
 	// Cluster only. Default: off.
-	PromoteAfter Duration `toml:"promote_after,omitzero" json:"promote_after,omitempty"`
+	PromoteAfter Duration `toml:"promote_after,omitzero" json:"promote_after,omitempty" class:"policy"`
 	// PreferredMaster says [where the master belongs](docs/reference/spec.md#grouppreferred_master).
-	PreferredMaster PreferredMasterSpec `toml:"preferred_master,omitempty" json:"preferred_master,omitzero"`
+	PreferredMaster PreferredMasterSpec `toml:"preferred_master,omitempty" json:"preferred_master,omitzero" class:"policy"`
 	// AnnounceZone sets each server's `availability-zone` to the zone of its node, if the engine has that directive.
 	// Default: `false`.
-	AnnounceZone bool `toml:"announce_zone,omitempty" json:"announce_zone,omitempty"`
+	AnnounceZone bool `toml:"announce_zone,omitempty" json:"announce_zone,omitempty" class:"policy"`
 	// Durability is the guarantee for acknowledged writes, one of `"fast"`, `"bounded"`, `"acknowledged"` or
 	// `"synchronous"`. All but the first need a replica, and the last needs three servers and a proxy. See
 	// [Guarantees](docs/operations/guarantees.md). Without this key, an existing group keeps its level. Default:
 	// `"synchronous"` for a [new group that can have it](docs/guides/synchronous.md#the-default-level), otherwise `"fast"`.
-	Durability Durability `toml:"durability,omitempty" json:"durability,omitempty"`
+	Durability Durability `toml:"durability,omitempty" json:"durability,omitempty" class:"settings,delegated"`
 	// MaxLag limits the writes to an isolated master, which stops accepting writes within this time
 	// plus one second. Whole seconds from 3s to 1h. Not allowed with `"fast"`. Default: `"10s"`.
-	MaxLag Duration `toml:"max_lag,omitzero" json:"max_lag,omitempty"`
+	MaxLag Duration `toml:"max_lag,omitzero" json:"max_lag,omitempty" class:"settings,delegated"`
 	// OnReplicaError is what a replica of a synchronous group does if a write from its master fails, one of `"exit"`
 	// or `"resync"`. `"resync"` is a [weaker promise](docs/guides/modules.md) for modules that replicate their
 	// errors. Default: `"exit"`.
 	//
 	// "exit" is stored as "".
-	OnReplicaError string `toml:"on_replica_error,omitempty" json:"on_replica_error,omitempty"`
+	OnReplicaError string `toml:"on_replica_error,omitempty" json:"on_replica_error,omitempty" class:"shape"`
 	// OnSlowDisk is what a synchronous group does if its master's disk is [much slower](docs/guides/synchronous.md)
 	// than a replica's, one of `"failover"` or `"stay"`. Default: `"failover"`.
 	//
 	// "failover" is stored as "".
-	OnSlowDisk string `toml:"on_slow_disk,omitempty" json:"on_slow_disk,omitempty"`
+	OnSlowDisk string `toml:"on_slow_disk,omitempty" json:"on_slow_disk,omitempty" class:"shape"`
 	// Sentinel configures the [sentinels](docs/reference/spec.md#groupsentinel).
-	Sentinel SentinelSpec `toml:"sentinel,omitempty" json:"sentinel"`
+	Sentinel SentinelSpec `toml:"sentinel,omitempty" json:"sentinel" class:"shape"`
 	// Shards is the number of shards, at least 3. Cluster only. See the [cluster
 	// limits](docs/reference/limits.md#groups). Default: `3`.
-	Shards int `toml:"shards,omitzero" json:"shards,omitempty"`
+	Shards int `toml:"shards,omitzero" json:"shards,omitempty" class:"size"`
 	// Replicas is the number of replicas per shard. With 0, no failover is possible. Cluster only.
 	// Default: `1`.
-	Replicas *int `toml:"replicas,omitempty" json:"replicas,omitempty"`
+	Replicas *int `toml:"replicas,omitempty" json:"replicas,omitempty" class:"size"`
 	// Instances is the maximum number of instances per node, from 1 to 8. Cluster only. Default:
 	// depends on cores and memory.
-	Instances int `toml:"instances,omitzero" json:"instances,omitempty"`
+	Instances int `toml:"instances,omitzero" json:"instances,omitempty" class:"size"`
 	// Cluster configures [failure detection and redirects](docs/reference/spec.md#groupcluster) in
 	// a cluster.
 	Cluster ClusterSpec `toml:"cluster,omitempty" json:"cluster,omitzero"`
 	// Config sets [redis.conf directives](docs/reference/spec.md#groupconfig).
-	Config Directives `toml:"config,omitempty" json:"config,omitempty"`
+	Config Directives `toml:"config,omitempty" json:"config,omitempty" class:"settings,delegated"`
 	// Modules lists the [modules](docs/guides/modules.md) by name, each optionally followed by its
 	// arguments, as in `["rejson", "redisbloom INITIAL_SIZE 400"]`.
-	Modules []string `toml:"modules,omitempty" json:"modules,omitempty"`
+	Modules []string `toml:"modules,omitempty" json:"modules,omitempty" class:"settings"`
 	// Users lists the [application users](docs/reference/spec.md#groupuser).
-	Users []UserSpec `toml:"user,omitempty" json:"users,omitempty"`
+	Users []UserSpec `toml:"user,omitempty" json:"users,omitempty" class:"users"`
 	// DefaultUser [restricts the `default` user](docs/reference/spec.md#groupdefault_user).
-	DefaultUser *DefaultUserSpec `toml:"default_user,omitempty" json:"default_user,omitempty"`
+	DefaultUser *DefaultUserSpec `toml:"default_user,omitempty" json:"default_user,omitempty" class:"users"`
 	// OwnUsers makes redfleet authenticate with [dedicated ACL users](docs/security/users.md).
 	// Default: `true` if the group has users, unless it has a `site` without TLS.
 	//
 	// Read it with WantsOwnUsers.
-	OwnUsers *bool `toml:"own_users,omitempty" json:"own_users,omitempty"`
+	OwnUsers *bool `toml:"own_users,omitempty" json:"own_users,omitempty" class:"users"`
 	// Backup sets the [backup store and schedule](docs/reference/spec.md#groupbackup).
-	Backup BackupSpec `toml:"backup,omitempty" json:"backup,omitzero"`
+	Backup BackupSpec `toml:"backup,omitempty" json:"backup,omitzero" class:"backup"`
 	// Certificates configures the [certificates](docs/reference/spec.md#groupcertificates) of a TLS
 	// group.
-	Certificates CertificatesSpec `toml:"certificates,omitempty" json:"certificates,omitzero"`
+	Certificates CertificatesSpec `toml:"certificates,omitempty" json:"certificates,omitzero" class:"certificates"`
 	// Site pairs the group with [one in another fleet](docs/reference/spec.md#groupsite).
-	Site *SiteSpec `toml:"site,omitempty" json:"site,omitempty"`
+	Site *SiteSpec `toml:"site,omitempty" json:"site,omitempty" class:"site"`
 	// EngineVersion and EngineInstall are the rest of an EngineSpec, which a file writes as a table.
-	EngineVersion string `toml:"-" json:"engine_version,omitempty"`
-	EngineInstall string `toml:"-" json:"engine_install,omitempty"`
+	EngineVersion string `toml:"-" json:"engine_version,omitempty" class:"settings"`
+	EngineInstall string `toml:"-" json:"engine_install,omitempty" class:"settings"`
 }
 
 // Part describes a group's instances of one kind: one per node, all on the same port.
@@ -293,15 +295,15 @@ func (s *Spec) Group(name string) (GroupSpec, bool) {
 // SpecRecord is the Spec as stored in Consul. The CLI writes it, or the leader on behalf of a group
 // admin.
 type SpecRecord struct {
-	Format int  `json:"format"`
-	Spec   Spec `json:"spec"`
+	Format int  `json:"format" view:"always"`
+	Spec   Spec `json:"spec" view:"nested"`
 	// Passwords holds the passwords read from files, encrypted with the fleet key (base64 of an age
 	// file). Keys are group names or results of UserPassword.
-	Passwords map[string]string `json:"passwords,omitempty"`
+	Passwords map[string]string `json:"passwords,omitempty" view:"never"`
 	// InitialMaster resolves undecided elections, by group.
-	InitialMaster map[string]string `json:"initial_master,omitempty"`
+	InitialMaster map[string]string `json:"initial_master,omitempty" view:"filtered"`
 	// Adopt marks, by group, those that `redfleet adopt` takes over as they run.
-	Adopt map[string]Adoption `json:"adopt,omitempty"`
+	Adopt map[string]Adoption `json:"adopt,omitempty" view:"filtered"`
 }
 
 // Of returns the record restricted to group g.

@@ -29,14 +29,6 @@ func (g GroupSpec) FaultResponse() string {
 	return ""
 }
 
-// CannotRespondToFaults returns why a node's agent cannot follow the group's FaultResponse, or "".
-func (g GroupSpec) CannotRespondToFaults(r Report) string {
-	if g.FaultResponse() == "" || r.KnowsFaultResponses {
-		return ""
-	}
-	return "the group has " + g.FaultResponse() + ", and the agent on " + r.Node + " runs an older version: upgrade it first"
-}
-
 // faultResponses validates on_replica_error and on_slow_disk, whose defaults are stored as "".
 func (v *validator) faultResponses(path string, g GroupSpec) {
 	check := func(key, value string, allowed ...string) {

@@ -53,12 +53,6 @@ func (g GroupSpec) UsesTLS() bool { return g.TLS.From(TLSPrepared) }
 // to a node's first instance.
 func (g GroupSpec) SecondPort() int { return cmp.Or(g.TLSPort, g.Port+TLSOffset) }
 
-// WithTLSOf returns g with the tls and tls_port of other.
-func (g GroupSpec) WithTLSOf(other GroupSpec) GroupSpec {
-	g.TLS, g.TLSPort = other.TLS, other.TLSPort
-	return g
-}
-
 // OperationTLS moves serving groups to the spec's tls setting.
 const OperationTLS OperationKind = "change-tls"
 

@@ -62,12 +62,6 @@ func (r *SpecRecord) Unsealed(g GroupSpec) string {
 	return ""
 }
 
-// WithUsersOf returns g with the users of other.
-func (g GroupSpec) WithUsersOf(other GroupSpec) GroupSpec {
-	g.Users, g.OwnUsers, g.DefaultUser = other.Users, other.OwnUsers, other.DefaultUser
-	return g
-}
-
 // Users holds a group's users. It is part of the secret, so it is on the agents' disks at every
 // start. Values may be shared; call Copy before modifying one.
 type Users struct {

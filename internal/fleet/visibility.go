@@ -1,76 +1,108 @@
 package fleet
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 )
 
-// This file is the allow-list of what a token for one group may read of records that several groups share. Each
-// function copies the permitted fields into a new value, so a field that is added to a record stays hidden until it
-// is listed here. Values that belong to one group, such as its spec, record and instances, are copied whole.
+// This file decides what a token for one group may read of records that several groups share. Each field of such a
+// record has a `view` tag, and stays hidden without one. Values that belong to one group, such as its spec, record and
+// instances, are copied whole.
+
+// The values of a `view` tag.
+const (
+	viewAlways = "always"
+	// viewOwn shows a field only if the record concerns no other group.
+	viewOwn = "own"
+	// viewNested leaves the decision to the tags of the field's type.
+	viewNested = "nested"
+	// viewFiltered hides the value. The record's visibleTo method adds the group's part of it.
+	viewFiltered = "filtered"
+	viewNever    = "never"
+)
+
+// viewTags holds the tags of the shared records by field index, because parsing them for each copy would be slow.
+var viewTags = viewTagsOf(SpecRecord{}, Spec{}, FleetSpec{}, Control{}, Goal{}, Report{}, Locations{},
+	Operation{}, Rotation{}, Certify{}, Event{}, Audit{})
+
+func viewTagsOf(records ...any) map[reflect.Type][]string {
+	tags := map[reflect.Type][]string{}
+	for _, record := range records {
+		t := reflect.TypeOf(record)
+		for i := range t.NumField() {
+			tags[t] = append(tags[t], t.Field(i).Tag.Get("view"))
+		}
+	}
+	return tags
+}
+
+// visibleFields returns the fields of record that their tags show. own is set if the record concerns only one group.
+func visibleFields[T any](record T, own bool) (visible T) {
+	copyVisible(reflect.ValueOf(&visible).Elem(), reflect.ValueOf(&record).Elem(), own)
+	return visible
+}
+
+func copyVisible(to, from reflect.Value, own bool) {
+	for i, tag := range viewTags[from.Type()] {
+		switch {
+		case tag == viewAlways, tag == viewOwn && own:
+			to.Field(i).Set(from.Field(i))
+		case tag == viewNested:
+			copyVisible(to.Field(i), from.Field(i), own)
+		}
+	}
+}
 
 // withheld replaces a text that can mention other groups.
 const withheld = "(hidden because it involves other groups)"
 
 // visibleTo returns the spec record with only the given group, and without passwords.
 func (r SpecRecord) visibleTo(group string, specs []GroupSpec) SpecRecord {
-	return SpecRecord{Format: r.Format, Spec: Spec{Fleet: FleetSpec{Name: r.Spec.Fleet.Name}, Groups: specs},
-		InitialMaster: entryOf(r.InitialMaster, group), Adopt: entryOf(r.Adopt, group)}
+	v := visibleFields(r, false)
+	v.Spec.Groups, v.InitialMaster, v.Adopt = specs, entryOf(r.InitialMaster, group), entryOf(r.Adopt, group)
+	return v
 }
 
 // visibleUpTo returns the control record as of the newest epoch that concerns a group. Plans for other groups advance it too.
 func (c Control) visibleUpTo(epoch uint64) Control {
-	return Control{Format: c.Format, FleetID: c.FleetID, Committed: min(c.Committed, epoch), Recipient: c.Recipient}
+	v := visibleFields(c, false)
+	v.Committed = min(c.Committed, epoch)
+	return v
 }
 
 // visibleTo returns a node's goal with only the given group's instances and purges.
 func (g Goal) visibleTo(group string) Goal {
-	return Goal{Format: g.Format, FleetID: g.FleetID, Node: g.Node, Epoch: g.Epoch, Drained: g.Drained,
-		Instances: filter(g.Instances, func(i *InstanceGoal) bool { return i.Group == group }),
-		Purge:     filter(g.Purge, func(p *Purge) bool { return p.Group == group })}
+	v := visibleFields(g, false)
+	v.Instances = filter(g.Instances, func(i *InstanceGoal) bool { return i.Group == group })
+	v.Purge = filter(g.Purge, func(p *Purge) bool { return p.Group == group })
+	return v
 }
 
 // visibleTo returns the facts about a node, and only those of its instances that the group runs or adopts.
 func (r Report) visibleTo(group string, adopted Adoption) Report {
-	r = r
-	return Report{Format: r.Format, Node: r.Node, Agent: r.Agent, Boot: r.Boot, MachineID: r.MachineID, Address: r.Address,
-		Protocol: r.Protocol, KnowsSecureSite: r.KnowsSecureSite, KnowsSentinelAccess: r.KnowsSentinelAccess,
-		KnowsFaultResponses: r.KnowsFaultResponses, KnowsCutover: r.KnowsCutover,
-		Hostname: r.Hostname, HTTP: r.HTTP, At: r.At, News: r.News, FleetID: r.FleetID, Epoch: r.Epoch, Problem: r.Problem,
-		Code: r.Code, Zone: r.Zone, Cores: r.Cores, Memory: r.Memory, KnowsTLS: r.KnowsTLS, Labels: r.Labels, Priority: r.Priority,
-		KnowsStats: r.KnowsStats, HTTPSIssuer: r.HTTPSIssuer,
-		KnowsModules: r.KnowsModules, Modules: r.Modules,
-		Engines: r.Engines, OtherEngines: r.OtherEngines, Keys: r.Keys, OwnKey: r.OwnKey, KnowsSocket: r.KnowsSocket, DeletedBinary: r.DeletedBinary,
-		KnowsLostAfter: r.KnowsLostAfter, KnowsSynchronous: r.KnowsSynchronous,
-		Instances: filter(r.Instances, func(i *InstanceReport) bool { return i.Group == group }),
-		Foreign: filter(r.Foreign, func(u *Unmanaged) bool {
-			return slices.ContainsFunc(adopted.Instances, func(i AdoptedInstance) bool { return i.Node == r.Node && i.From.Unit == u.Unit })
-		}), KnowsSecureAdoption: r.KnowsSecureAdoption, KnowsDefaultUser: r.KnowsDefaultUser}
+	v := visibleFields(r, false)
+	v.Instances = filter(r.Instances, func(i *InstanceReport) bool { return i.Group == group })
+	v.Foreign = filter(r.Foreign, func(u *Unmanaged) bool {
+		return slices.ContainsFunc(adopted.Instances, func(i AdoptedInstance) bool {
+			return i.Node == v.Node && i.From.Unit == u.Unit
+		})
+	})
+	return v
 }
 
 // visibleTo returns an operation as one of its groups may see it. all are the operations that it may be waiting for.
 func (op Operation) visibleTo(group string, all map[string]Operation) Operation {
-	o := Operation{Format: op.Format, ID: op.ID, Kind: op.Kind, By: op.By, At: op.At, Node: op.Node, With: op.With, To: op.To,
-		Code: op.Code, Parent: op.Parent, Favored: op.Favored, Release: op.Release,
-		Agreed: op.Agreed, Force: op.Force, Within: op.Within, Ask: op.Ask, Rollout: op.Rollout, Windows: op.Windows, Part: op.Part,
-		Groups: []string{group}, Phase: op.Phase, Since: op.Since, Paused: op.Paused, Halted: op.Halted, Resumed: op.Resumed, Refused: op.Refused,
-		Aborted: op.Aborted, Extend: op.Extend, SkipGates: op.SkipGates, Gate: op.Gate,
-		Rotation: Rotation{Back: op.Rotation.Back, Grace: op.Rotation.Grace, Without: op.Rotation.Without, Recipient: op.Rotation.Recipient, KeyNodes: op.Rotation.KeyNodes}}
+	own := len(op.Groups) <= 1
+	o := visibleFields(op, own)
+	o.Groups = []string{group}
 	if op.Into == group {
 		o.Into, o.Groups = group, nil
 	}
-	if len(op.Groups) > 1 {
+	if !own {
 		o.Waits, o.Outcome = withhold(op.Waits), withhold(op.Outcome)
 		return o
 	}
-	o.Waits = op.Waits
-	o.Outcome = op.Outcome
-	o.Result = op.Result
-	o.Cluster = op.Cluster
-	o.Site = op.Site
-	o.Resync = op.Resync
-	o.Rotation.User = op.Rotation.User
-	o.Certify = Certify{Add: op.Certify.Add, Revoke: op.Certify.Revoke}
 	for id, other := range all {
 		if len(other.Groups) > 1 && strings.Contains(op.Waits, id) {
 			o.Waits = "waiting for " + id + " " + withheld
@@ -99,18 +131,13 @@ func (e Event) VisibleTo(group string) (Event, bool) {
 	if !slices.Contains([]EventKind{"", EventFailover, EventSentinel, EventTrace}, e.Kind) {
 		return Event{}, false
 	}
-	v := Event{At: e.At, Who: e.Who, Node: e.Node, Group: group, Kind: e.Kind, Outage: e.Outage}
+	v := visibleFields(e, len(groups) == 1 && !e.SharedWhy)
+	v.Group = group
 	switch {
 	case len(groups) > 1:
 		v.What = actionOf(e.What, slices.DeleteFunc(groups, func(name string) bool { return name == group })) + withheld
 	case e.SharedWhy:
 		v.What, v.Code, v.Why = e.What, e.Code, withhold(e.Why)
-	default:
-		v.What = e.What
-		v.Code = e.Code
-		v.Why = e.Why
-		v.Move = e.Move
-		v.Marks = e.Marks
 	}
 	return v, true
 }
@@ -126,7 +153,8 @@ func actionOf(what string, hidden []string) string {
 
 // visibleTo returns who ran which command, and what it changed in the group. Arguments can name any group, so they are left out.
 func (a Audit) visibleTo(group string) Audit {
-	return Audit{ID: a.ID, At: a.At, Who: a.Who, From: a.From, Via: a.Via, Witness: a.Witness, Name: a.Name,
-		Args: []string{}, Groups: []string{group}, Operations: []string{},
-		Changes: filter(a.Changes, func(line *string) bool { return strings.HasPrefix(*line, group+": ") })}
+	v := visibleFields(a, false)
+	v.Args, v.Groups, v.Operations = []string{}, []string{group}, []string{}
+	v.Changes = filter(a.Changes, func(line *string) bool { return strings.HasPrefix(*line, group+": ") })
+	return v
 }

@@ -3,6 +3,7 @@ package fleet
 import (
 	"encoding/json"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,9 +15,15 @@ import (
 
 const otherGroup = "zz-marker"
 
-// fillWithMarker sets every string, list and map that v contains to the other group's name.
+// fillWithMarker sets every text that v contains to the other group's name, and every number and flag to a nonzero value.
 func fillWithMarker(v reflect.Value) {
-	switch v.Kind() { //nolint:exhaustive // other kinds hold no text
+	switch v.Kind() { //nolint:exhaustive // the records have no other kinds
+	case reflect.Bool:
+		v.SetBool(true)
+	case reflect.Int, reflect.Int64:
+		v.SetInt(7)
+	case reflect.Uint64:
+		v.SetUint(7)
 	case reflect.String:
 		v.SetString(otherGroup)
 	case reflect.Pointer:
@@ -49,22 +56,45 @@ func marked[T any]() (v T) {
 	return v
 }
 
-// markedFields lists the fields of a struct that contain the marker.
+// markedFields lists the fields of a struct that contain the marker, except those tagged viewAlways.
 func markedFields(t *testing.T, record any) (names []string) {
 	t.Helper()
 	v := reflect.Indirect(reflect.ValueOf(record))
 	for i := range v.NumField() {
 		text, err := json.Marshal(v.Field(i).Interface())
 		errtest.Must(t, err)
-		if strings.Contains(string(text), otherGroup) {
+		if strings.Contains(string(text), otherGroup) && v.Type().Field(i).Tag.Get("view") != viewAlways {
 			names = append(names, v.Type().Field(i).Name)
 		}
 	}
 	return names
 }
 
-// TestGroupViewCopiesOnlyListedFields marks every text field of the shared records, including fields that are added later.
-func TestGroupViewCopiesOnlyListedFields(t *testing.T) {
+func TestEverySharedFieldHasAViewTag(t *testing.T) {
+	t.Parallel()
+	for record, tags := range viewTags {
+		for i, tag := range tags {
+			field := record.Field(i)
+			switch {
+			case !slices.Contains([]string{viewAlways, viewOwn, viewNested, viewFiltered, viewNever}, tag):
+				t.Errorf("%s.%s needs a view tag: may a token for one group read it?", record.Name(), field.Name)
+			case tag == viewNested && viewTags[field.Type] == nil:
+				t.Errorf("%s is missing from viewTags", field.Type)
+			}
+		}
+	}
+}
+
+func TestGroupSeesTheVersionOfAnAgent(t *testing.T) {
+	t.Parallel()
+	want := Report{Node: "n1", Version: "0.7.0", Protocol: Protocol}
+	if diff := cmp.Diff(want, want.visibleTo("main", Adoption{})); diff != "" {
+		t.Error(diff)
+	}
+}
+
+// TestGroupViewHidesOtherGroupsAndSecrets marks every field of the shared records, including those that are added later.
+func TestGroupViewHidesOtherGroupsAndSecrets(t *testing.T) {
 	t.Parallel()
 	keys, request := KeysOf("shop"), marked[Operation]()
 	request.Groups = []string{"main", otherGroup}
@@ -74,30 +104,39 @@ func TestGroupViewCopiesOnlyListedFields(t *testing.T) {
 		Goals: map[string]Goal{"n1": marked[Goal]()}, Reports: map[string]ReportRecord{"n1": {Report: marked[Report]()}},
 		Problems: map[string]string{keys.Spec(): otherGroup, keys.Group(otherGroup): otherGroup}}
 	view := state.Parts().GroupView(keys, "main", "c1")
+	request.Groups = []string{"main"}
+	own := request.visibleTo("main", nil)
 	visible := func(kind EventKind, groups string, sharedWhy bool) Event {
 		event := marked[Event]()
+		event.Audit.Read = false
 		event.Kind, event.Group, event.SharedWhy = kind, groups, sharedWhy
 		v, _ := event.VisibleTo("main")
 		return v
+	}
+	for _, hidden := range []Event{visible("", otherGroup, false), visible("new", "main", false)} {
+		if !reflect.ValueOf(hidden).IsZero() {
+			t.Errorf("an event of another group or of an unknown kind exposes %+v", hidden)
+		}
 	}
 	for name, c := range map[string]struct {
 		record any
 		want   string
 	}{
-		"excerpt":                  {view, "Spec Control Nodes Requests"},
-		"spec record":              {view.Spec, "Spec"},
-		"spec":                     {view.Spec.Spec, "Fleet"},
-		"control":                  {view.Control, "FleetID Recipient"},
-		"goal":                     {view.Nodes["n1"].Goal, "FleetID Node Drained"},
-		"report":                   {view.Nodes["n1"].Report, "Node Agent Boot MachineID Address Hostname HTTP FleetID Problem Code Zone HTTPSIssuer Modules Labels Engines OtherEngines Keys DeletedBinary Beside"},
-		"request":                  {view.Operations[0], "ID Kind By Code Parent Node With To Favored Agreed Force Ask Rotation Rollout Part Phase Paused"},
-		"rotation":                 {view.Operations[0].Rotation, "Without Recipient Machines"},
-		"event of one group":       {visible("", "main", false), "Who Node What Why Code Outage Move Marks"},
-		"event of an operation":    {visible("", "main", true), "Who Node What Code Outage"},
-		"event of two groups":      {visible("", "main,"+otherGroup, false), "Who Node Outage"},
-		"event of another group":   {visible("", otherGroup, false), ""},
-		"event of an unknown kind": {visible("new", "main", false), ""},
-		"audit entry":              {visible(EventAudit, "main", false).Audit, "ID Who From Via Witness Verb"},
+		"excerpt":                 {view, "Spec Control Nodes Operations"},
+		"spec record":             {view.Spec, "Spec"},
+		"spec":                    {view.Spec.Spec, "Fleet"},
+		"control":                 {view.Control, ""},
+		"goal":                    {view.Nodes["n1"].Goal, ""},
+		"report":                  {view.Nodes["n1"].Report, ""},
+		"operation of two groups": {view.Operations[0], "Rotation"},
+		"its rotation":            {view.Operations[0].Rotation, ""},
+		"operation of one group":  {own, "Cluster Site Resync Certify Rotation Waits Outcome Result"},
+		"its own rotation":        {own.Rotation, "User"},
+		"its certificates":        {own.Certify, "Add Revoke"},
+		"event of one group":      {visible("", "main", false), "What Why Code Move Marks"},
+		"event of an operation":   {visible("", "main", true), "What Code"},
+		"event of two groups":     {visible("", "main,"+otherGroup, false), ""},
+		"audit entry":             {visible(EventAudit, "main", false).Audit, ""},
 	} {
 		if got := strings.Join(markedFields(t, c.record), " "); got != c.want {
 			t.Errorf("%s exposes %q, want %q", name, got, c.want)

@@ -85,7 +85,7 @@ func driftOutcome(g fleet.GroupSpec, kind fleet.Kind, d fleet.Drifted, set bool)
 func (p *Plan) onDrift(old, next fleet.GroupSpec) fleet.GroupSpec {
 	l := Line{Group: next.Name, Nodes: nodesOf(next), Key: "on_drift", From: cmp.Or(old.OnDrift, fleet.OnDriftLeave),
 		To: cmp.Or(next.OnDrift, fleet.OnDriftLeave), Effect: Live, Reason: "the agents apply it immediately"}
-	next.OnDrift = old.OnDrift
+	next = next.WithKeysOf(old, fleet.DriftKeys)
 	if l.From == l.To {
 		return next
 	}

@@ -42,6 +42,5 @@ func BeyondGroup(was, next fleet.GroupSpec) (why []string) {
 
 // WithOwn returns g with the fields that a group admin may change copied from other.
 func WithOwn(g, other fleet.GroupSpec) fleet.GroupSpec {
-	g.Config, g.Durability, g.MaxLag = other.Config, other.Durability, other.MaxLag
-	return g
+	return g.WithKeysOf(other, fleet.DelegatedKeys)
 }

@@ -178,6 +178,11 @@ func Diff(old, next fleet.GroupSpec) (lines []Line) {
 	return lines
 }
 
+// diffKeys is Diff for the keys of one class.
+func diffKeys(old, next fleet.GroupSpec, class fleet.KeyClass) []Line {
+	return Diff(fleet.GroupSpec{}.WithKeysOf(old, class), fleet.GroupSpec{}.WithKeysOf(next, class))
+}
+
 // DiffSpecs is Diff for whole specs. An added or removed group is one line.
 func DiffSpecs(old, next fleet.Spec) []Line {
 	lines, was := []Line{}, map[string]fleet.GroupSpec{}

@@ -83,7 +83,13 @@ func Compare(next fleet.Spec, state fleet.State, deployed map[string]fleet.Group
 		case (known || recorded) && neverServed(state, g.Name) && !adopting(state, g.Name):
 			p.correct(state, old, deployed, p.onBackup(old, p.onCertificates(old, g)))
 		case known:
-			p.compare(state, old, deployed, p.tls(state, old, p.site(state, old, p.onDrift(old, p.onBackup(old, p.onCertificates(old, p.users(state, old, g)))))))
+			g = p.users(state, old, g)
+			g = p.onCertificates(old, g)
+			g = p.onBackup(old, g)
+			g = p.onDrift(old, g)
+			g = p.site(state, old, g)
+			g = p.tls(state, old, g)
+			p.compare(state, old, deployed, g)
 		case recorded && runs && deployedAs(is, g):
 			p.Keep, p.Restated = append(p.Keep, g), true
 		case recorded:
@@ -121,26 +127,22 @@ func Compare(next fleet.Spec, state fleet.State, deployed map[string]fleet.Group
 	return p
 }
 
-// deployedAs reports whether a deployed group matches g, ignoring what goals lack: the preferred
-// node, password source, backups, certificates, users and the leader's policies.
+// deployedAs reports whether a deployed group matches g, ignoring what goals lack.
 func deployedAs(is, g fleet.GroupSpec) bool {
-	is = is.WithPoliciesOf(g)
-	is.Prefer, is.Password, is.Backup, is.Certificates = g.Prefer, g.Password, g.Backup, g.Certificates
-	return len(Differences(Folded(is.WithUsersOf(g)), Folded(g))) == 0
+	return len(Differences(Folded(is.WithKeysOutsideGoalsOf(g)), Folded(g))) == 0
 }
 
 // compare plans the changes to a serving group.
 func (p *Plan) compare(state fleet.State, old fleet.GroupSpec, deployed map[string]fleet.GroupSpec, next fleet.GroupSpec) {
 	// Prefer affects only the initial master. ComparePasswords checks a password file's content,
 	// whatever its path.
-	old.Prefer = next.Prefer
 	p.Restated = p.Restated || (old.Password.File == "") != (next.Password.File == "")
-	old.Password = next.Password
+	old = old.WithKeysOf(next, fleet.InitialKeys)
 	is, known := deployed[next.Name]
 	if !known {
 		is = old
 	}
-	is.Prefer, is.Password = next.Prefer, next.Password // not in goals
+	is = is.WithKeysOf(next, fleet.InitialKeys) // not in goals
 	if is.Topology == fleet.Cluster || next.Topology == fleet.Cluster {
 		if p.scale(state, old, is, next) {
 			return
@@ -207,8 +209,8 @@ func replacing(state fleet.State, name string) string {
 // otherDifferences returns the differences, other than directives, between a deployed group and its
 // spec. They remain if a correction arrived just as the group began serving.
 func otherDifferences(is, next fleet.GroupSpec) []string {
-	is, next = Folded(is), Folded(next)
-	is.Config, is.Prefer, is.Password = next.Config, next.Prefer, next.Password
+	is, next = Folded(is.WithKeysOf(next, fleet.InitialKeys)), Folded(next)
+	is.Config = next.Config
 	return Differences(is, next)
 }
 

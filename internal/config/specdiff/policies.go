@@ -16,7 +16,7 @@ const endsSchedule = "scheduled backups stop; existing backups stay in the store
 // onBackup records backup changes and returns next without them. They need no operation, since the
 // coordinator reads them from the spec.
 func (p *Plan) onBackup(old, next fleet.GroupSpec) fleet.GroupSpec {
-	for _, l := range Diff(fleet.GroupSpec{Backup: old.Backup}, fleet.GroupSpec{Backup: next.Backup}) {
+	for _, l := range diffKeys(old, next, fleet.BackupKeys) {
 		l.Group, l.Effect, l.Reason = next.Name, Live, "the coordinator applies it immediately"
 		switch {
 		case next.Backup.To == "":
@@ -33,8 +33,7 @@ func (p *Plan) onBackup(old, next fleet.GroupSpec) fleet.GroupSpec {
 		}
 		p.policies, p.Restated = append(p.policies, l), true
 	}
-	next.Backup = old.Backup
-	return next
+	return next.WithKeysOf(old, fleet.BackupKeys)
 }
 
 // BackupLines returns a group's backup changes, or all if group is empty.
@@ -68,7 +67,7 @@ func tightensRetention(key string, old, next fleet.BackupSpec) bool {
 // onCertificates records certificate changes, which the coordinator reads from the spec, and
 // returns next without them.
 func (p *Plan) onCertificates(old, next fleet.GroupSpec) fleet.GroupSpec {
-	for _, l := range Diff(fleet.GroupSpec{Certificates: old.Certificates}, fleet.GroupSpec{Certificates: next.Certificates}) {
+	for _, l := range diffKeys(old, next, fleet.CertificateKeys) {
 		l.Group, l.Effect, l.Reason = next.Name, Live, "the servers get new certificates"
 		switch {
 		case !next.UsesTLS():
@@ -78,8 +77,7 @@ func (p *Plan) onCertificates(old, next fleet.GroupSpec) fleet.GroupSpec {
 		}
 		p.policies, p.Restated = append(p.policies, l), true
 	}
-	next.Certificates = old.Certificates
-	return next
+	return next.WithKeysOf(old, fleet.CertificateKeys)
 }
 
 // OtherLines returns all changes to a group that Set, Reshape and Scale do not list.

@@ -153,7 +153,7 @@ func (r Reshape) Lines() (lines []Line) {
 			l.Nodes, l.Reason = without(next.Nodes, nil), "takes effect at the next crash"
 		case l.Key == "on_replica_error":
 			l.Nodes, l.Reason = without(next.Nodes, nil), "the agents apply it with CONFIG SET"
-		case l.Key == "sentinel.lost_after", l.Key == "on_slow_disk", l.Key == "on_isolation":
+		case l.Key == "sentinel.lost_after", !strings.HasPrefix(l.Key, "sentinel."):
 			l.Nodes, l.Reason = nodesOf(next), "the agents apply it; no server or sentinel changes"
 		case l.Key == "sentinel.open":
 			l.Reason = "the sentinels will permanently reject clients that send no password"

@@ -12,7 +12,7 @@ import (
 // without it.
 func (p *Plan) site(state fleet.State, old, next fleet.GroupSpec) fleet.GroupSpec {
 	want := next.Site
-	next.Site = old.Site
+	next = next.WithKeysOf(old, fleet.SiteKeys)
 	if reflect.DeepEqual(old.Site, want) {
 		return next
 	}

@@ -28,7 +28,7 @@ func (p *Plan) onPolicies(state fleet.State, old, next fleet.GroupSpec) fleet.Gr
 			"redfleet cluster scale %s --nodes %s,%[1]s", added[rebuilt], old.Name, strings.Join(old.Nodes, ",")))
 		next = next.WithSizeOf(old)
 	}
-	for _, l := range Diff(fleet.GroupSpec{}.WithPoliciesOf(old), fleet.GroupSpec{}.WithPoliciesOf(next)) {
+	for _, l := range diffKeys(old, next, fleet.PolicyKeys) {
 		l.Group, l.Effect, l.Reason = next.Name, Live, "the coordinator applies it immediately"
 		p.policies, p.Restated = append(p.policies, l), true
 	}

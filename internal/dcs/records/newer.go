@@ -11,7 +11,7 @@ import (
 // there is none.
 func neededFormat(rec fleet.SpecRecord) (format int, setting string) {
 	for _, g := range rec.Spec.Groups {
-		if key := g.Protocol7Setting(); key != "" {
+		if key := g.NewerKey(fleet.OldestProtocol); key != "" {
 			return safeguardFormat, "group " + g.Name + " has " + key
 		}
 	}

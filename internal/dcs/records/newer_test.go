@@ -2,13 +2,9 @@ package records
 
 import (
 	"errors"
-	"os"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/google/go-cmp/cmp"
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -82,32 +78,4 @@ func TestOlderLeader(t *testing.T) {
 			t.Errorf("%s: the reported problem is %q", name, problem)
 		}
 	}
-}
-
-// TestSpecFields fails when the stored spec gains a field. Older versions would erase it, so cover it in newerSetting,
-// with a new format if the current one is released, and then add it to the file.
-func TestSpecFields(t *testing.T) {
-	t.Parallel()
-	want, err := os.ReadFile("testdata/spec-fields.txt")
-	errtest.Must(t, err)
-	if diff := cmp.Diff(strings.Fields(string(want)), jsonPaths("", reflect.TypeFor[fleet.SpecRecord]())); diff != "" {
-		t.Errorf("the fields of the stored spec have changed:\n%s", diff)
-	}
-}
-
-func jsonPaths(prefix string, t reflect.Type) (paths []string) {
-	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice || t.Kind() == reflect.Map {
-		t = t.Elem()
-	}
-	if t.Kind() == reflect.Struct {
-		for _, f := range reflect.VisibleFields(t) {
-			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "-" {
-				paths = append(paths, jsonPaths(prefix+"."+name, f.Type)...)
-			}
-		}
-	}
-	if len(paths) == 0 {
-		return []string{prefix}
-	}
-	return paths
 }
