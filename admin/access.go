@@ -99,7 +99,24 @@ func withServices(ctx context.Context, client *consul.Client, name string, state
 	return state
 }
 
-func (s *Session) groupScoped() bool { return len(s.access.scope()) > 0 }
+// Scope returns the groups to which the token's reads are limited, or nil.
+func (s *Session) Scope() []string { return s.access.scope() }
+
+// groupScoped reports whether the token reads only the records of some groups.
+func (s *Session) groupScoped() bool { return len(s.Scope()) > 0 }
+
+// Watch calls show with first and after each change, until ctx is done or show fails.
+func (s *Session) Watch(ctx context.Context, first State, show func(State) error) error {
+	return s.access.watch(ctx, first, show)
+}
+
+// SubmitWith stores op by calling write or, if the token may not, by sending ask to the coordinator. It returns op with
+// its final ID.
+func (s *Session) SubmitWith(
+	ctx context.Context, op fleet.Operation, ask fleet.Submission, write func() error,
+) (fleet.Operation, error) {
+	return s.access.submit(ctx, op, ask, write)
+}
 
 // read loads the records that the token may read, and selects the access on first use.
 func (s *Session) read(ctx context.Context, readAll func() (fleet.State, error)) (fleet.State, error) {

@@ -256,7 +256,12 @@ func (a *adopter) requirePasswords(f *adopt.Finding) {
 
 // refusedInSurvey names the refused groups of a dry run, whose findings already give the reasons.
 func refusedInSurvey(found []adopt.Finding) error {
-	refused := names(found, func(f adopt.Finding) (string, bool) { return f.Group, len(f.Refused) > 0 })
+	var refused []string
+	for _, f := range found {
+		if len(f.Refused) > 0 {
+			refused = append(refused, f.Group)
+		}
+	}
 	if len(refused) == 0 {
 		return nil
 	}

@@ -237,7 +237,7 @@ func (a *applier) submitSpec(ctx context.Context, rec fleet.SpecRecord, asked []
 		return errors.New("nothing was changed: this changes more than the group's settings, and needs the role admin in the whole fleet")
 	}
 	op, settings := asked[0], fleet.SubmittedSettings{Was: a.now.Spec.Spec.Groups[0], Next: rec.Spec.Groups[0]}
-	asked[0], err = a.s.access.submit(ctx, op, fleet.Submission{Request: &op, Settings: &settings}, write)
+	asked[0], err = a.s.SubmitWith(ctx, op, fleet.Submission{Request: &op, Settings: &settings}, write)
 	return err
 }
 

@@ -114,8 +114,8 @@ type Question struct {
 	Name string
 }
 
-// Preview is a value for [UI.Show].
-type Preview interface{ preview() }
+// Preview is a value for [UI.Show]: [Submitted], [Update], or a type that belongs to the command.
+type Preview any
 
 // Submitted announces an operation that the coordinator will carry out.
 type Submitted struct {
@@ -130,18 +130,6 @@ func (s Submitted) String() string {
 
 // Update is the current result of a command that watches for changes.
 type Update struct{ Result any }
-
-func (Submitted) preview()           {}
-func (Update) preview()              {}
-func (NewEvents) preview()           {}
-func (ApplyPreview) preview()        {}
-func (NodeRemovalPreview) preview()  {}
-func (GroupRemovalPreview) preview() {}
-func (ScalingResult) preview()       {}
-func (BackupProgress) preview()      {}
-func (RestorePreview) preview()      {}
-func (RecoveryPreview) preview()     {}
-func (AdoptResult) preview()         {}
 
 // Unattended is a UI that discards all reports and declines all questions.
 type Unattended struct{}

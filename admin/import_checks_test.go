@@ -95,6 +95,9 @@ func TestInheritedAddressWarnings(t *testing.T) {
 	} {
 		st := fleet.State{Groups: map[string]fleet.Group{"new": heir, c.group.Name: {ID: c.id}}}
 		spec := fleet.Spec{Groups: []fleet.GroupSpec{{Name: "new", Port: 6400}, c.group}}
-		wantBlocker(t, name, inheritedAddressWarnings(st, spec), c.want)
+		got := strings.Join(inheritedAddressWarnings(st, spec), "\n")
+		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
 	}
 }

@@ -81,10 +81,13 @@ func newMovePreview(ctx context.Context, source, target LiveGroup) (_ *movePrevi
 	return p, nil
 }
 
+// monitorTimeout limits the sampling of commands, and monitorRequestTimeout each request to a server.
+const monitorTimeout, monitorRequestTimeout = 15 * time.Second, 2 * time.Second
+
 // sampleCommands records the commands that the servers of the source run in a short time.
 func (p *movePreview) sampleCommands(ctx context.Context, servers shards.Servers) {
-	servers.Network.Timeout = topTimeout
-	ctx, cancel := context.WithTimeout(ctx, 3*sampleTimeout)
+	servers.Network.Timeout = monitorRequestTimeout
+	ctx, cancel := context.WithTimeout(ctx, monitorTimeout)
 	defer cancel()
 	p.sampled = make([][]traffic.Command, len(servers.Addrs))
 	failures := make([]error, len(servers.Addrs))

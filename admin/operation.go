@@ -17,13 +17,16 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
+// startTimeout is how long the coordinator has to accept a submission, or to start a switchover before it runs locally.
+const startTimeout = 10 * time.Second
+
 func (s *Session) newOperation(kind fleet.OperationKind, groups []string) fleet.Operation {
 	return operation.New(ulid.Make().String(), s.caller.Name, time.Now(), kind, groups)
 }
 
 // submit creates an operation that does not change the spec, and returns it with its final ID.
 func (s *Session) submit(ctx context.Context, op fleet.Operation) (fleet.Operation, error) {
-	return s.access.submit(ctx, op, fleet.Submission{Request: &op}, func() error {
+	return s.SubmitWith(ctx, op, fleet.Submission{Request: &op}, func() error {
 		value, err := records.Encode(op)
 		if err == nil {
 			_, err = s.client.Txn(ctx, consul.Create(fleet.KeysOf(s.name).Operation(op.ID), value))

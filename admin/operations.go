@@ -136,7 +136,7 @@ func (s *Session) tryChange(ctx context.Context, id, event string, ask *fleet.Ho
 	op, err := selectOperation(e.now, id)
 	if h := s.delegate(); err != nil && id != "" && h != nil && s.groupScoped() {
 		return op, fmt.Errorf("%s is not an operation of %s; for other operations, %w",
-			id, strings.Join(s.access.scope(), " or "), s.needsFleetRole(*h))
+			id, strings.Join(s.Scope(), " or "), s.needsFleetRole(*h))
 	} else if err != nil {
 		return op, err
 	}
@@ -147,7 +147,7 @@ func (s *Session) tryChange(ctx context.Context, id, event string, ask *fleet.Ho
 	if ask != nil {
 		ask.ID = op.ID
 	}
-	return s.access.submit(ctx, next, fleet.Submission{Hold: ask}, func() error {
+	return s.SubmitWith(ctx, next, fleet.Submission{Hold: ask}, func() error {
 		return e.writeChange(ctx, entries, next, spec, kinds.All().Held(next, event, s.caller.Name, e.now.Now))
 	})
 }

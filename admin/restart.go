@@ -130,7 +130,7 @@ func (c *Client) Restart(ctx context.Context, r RestartRequest, ui UI) (_ *opera
 	if err := s.confirm(ctx, r.Yes, question); err != nil {
 		return nil, err
 	}
-	submitted, err := s.access.submit(ctx, op, fleet.Submission{Request: &op}, func() error { return e.write(ctx, e.stored.Record, op) })
+	submitted, err := s.SubmitWith(ctx, op, fleet.Submission{Request: &op}, func() error { return e.write(ctx, e.stored.Record, op) })
 	if err != nil {
 		return nil, err
 	}

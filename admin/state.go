@@ -22,6 +22,9 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
+// maxQueries limits the agents or servers that a command queries at a time.
+const maxQueries = 256
+
 // State is a snapshot of a fleet with its groups' health.
 type State struct {
 	Name    string

@@ -18,8 +18,6 @@ const (
 	// statusTimeout is the most that statistics add to the run time of status, which omits them beyond statusNodes.
 	statusTimeout = 300 * time.Millisecond
 	statusNodes   = 100
-	// maxQueries limits the agents or servers that a command queries at a time.
-	maxQueries = 256
 )
 
 // statusStats returns the statistics for status, without the groups for which none are available.

@@ -67,7 +67,7 @@ func (s *Session) statusOf(state State, group string) *fleetstatus.Status {
 // showUpdates shows the result for each state in which it differs, until ctx is canceled, which is not an error.
 func showUpdates[T any](ctx context.Context, s *Session, first State, result func(State) *T) error {
 	var last []byte
-	err := s.access.watch(ctx, first, func(state State) error {
+	err := s.Watch(ctx, first, func(state State) error {
 		now := result(state)
 		encoded, err := json.Marshal(now)
 		if err != nil || bytes.Equal(encoded, last) {
@@ -164,7 +164,7 @@ const startupGrace = 10 * time.Second
 func (s *Session) awaitChecks(ctx context.Context, first State, daemons bool, groups ...string) (v fleetstatus.Verdict, err error) {
 	var last []string
 	began := time.Now()
-	err = s.access.watch(ctx, first, func(state State) error {
+	err = s.Watch(ctx, first, func(state State) error {
 		for _, name := range groups { // a group can be removed during the wait
 			if err := state.CheckGroup(name); err != nil {
 				return err

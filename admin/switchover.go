@@ -16,12 +16,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
-const (
-	// startTimeout is how long the coordinator has to start a switchover before it runs locally.
-	startTimeout = 10 * time.Second
-	// switchoverTimeout is the time allowed to inspect the group and switch over.
-	switchoverTimeout = time.Minute
-)
+// switchoverTimeout is the time allowed to inspect the group and switch over.
+const switchoverTimeout = time.Minute
 
 // newSwitchover returns the request to move a group's master off a node.
 func (s *Session) newSwitchover(group, node string, timeout time.Duration) fleet.Operation {

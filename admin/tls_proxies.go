@@ -13,6 +13,8 @@ import (
 // proxyUpdateTimeout limits the wait for proxies, because one that has died counts as alive until its session expires.
 const proxyUpdateTimeout = 10 * time.Second
 
+var errProxiesUpdated = errors.New("all proxies have the new certificates")
+
 // changeCertificates submits op. With --wait, it also waits for the proxies, which the operation itself never does.
 func (e *editor) changeCertificates(ctx context.Context, op fleet.Operation, w Waiting) (*RotationResult, error) {
 	result, err := e.rotate(ctx, op, nil, w)
@@ -24,16 +26,16 @@ func (e *editor) changeCertificates(ctx context.Context, op fleet.Operation, w W
 	var behind []string
 	first, err := e.s.Load(ctx)
 	if err == nil {
-		err = e.s.access.watch(ctx, first, func(state State) error {
+		err = e.s.Watch(ctx, first, func(state State) error {
 			if behind = proxiesWithOldCertificates(state.Records, op.Groups); len(behind) == 0 {
-				return errVerified
+				return errProxiesUpdated
 			}
 			return nil
 		})
 	}
 	if len(behind) > 0 {
 		e.s.progressf("still pending on the proxies %s; check their connection to Consul", text.List(behind))
-	} else if !errors.Is(err, errVerified) {
+	} else if !errors.Is(err, errProxiesUpdated) {
 		e.s.progressf("cannot tell whether the proxies have the change: %v", err)
 	}
 	return result, nil
