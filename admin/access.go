@@ -48,7 +48,7 @@ func (direct) submit(_ context.Context, op fleet.Operation, _ fleet.Submission, 
 
 // watch also reassesses the cached records every second without querying Consul, because reports age.
 func (d direct) watch(ctx context.Context, first State, show func(State) error) error {
-	client := d.s.client
+	client := d.s.Consul
 	ctx, cancel := context.WithCancel(ctx)
 	changes, checks := make(chan []consul.Entry, 1), make(chan struct{}, 1)
 	var watches sync.WaitGroup
@@ -70,7 +70,7 @@ func (d direct) watch(ctx context.Context, first State, show func(State) error) 
 	defer tick.Stop()
 	now := first.Records
 	for {
-		if err := show(newState(first.Name, now)); err != nil {
+		if err := show(NewState(first.Name, now)); err != nil {
 			return err
 		}
 		select {
@@ -102,8 +102,8 @@ func withServices(ctx context.Context, client *consul.Client, name string, state
 // Scope returns the groups to which the token's reads are limited, or nil.
 func (s *Session) Scope() []string { return s.access.scope() }
 
-// groupScoped reports whether the token reads only the records of some groups.
-func (s *Session) groupScoped() bool { return len(s.Scope()) > 0 }
+// IsGroupScoped reports whether the token reads only the records of some groups.
+func (s *Session) IsGroupScoped() bool { return len(s.Scope()) > 0 }
 
 // Watch calls show with first and after each change, until ctx is done or show fails.
 func (s *Session) Watch(ctx context.Context, first State, show func(State) error) error {
@@ -118,22 +118,22 @@ func (s *Session) SubmitWith(
 	return s.access.submit(ctx, op, ask, write)
 }
 
-// read loads the records that the token may read, and selects the access on first use.
-func (s *Session) read(ctx context.Context, readAll func() (fleet.State, error)) (fleet.State, error) {
+// ReadRecords loads the records that the token may read, and selects the access on first use.
+func (s *Session) ReadRecords(ctx context.Context, readAll func() (fleet.State, error)) (fleet.State, error) {
 	state, err := s.access.load(ctx, readAll)
-	if s.groupScoped() || err != nil && !errors.Is(err, consul.ErrDenied) {
+	if s.IsGroupScoped() || err != nil && !errors.Is(err, consul.ErrDenied) {
 		return state, err
 	}
-	if refused := s.authorize(ctx, err); refused != nil {
+	if refused := s.Authorize(ctx, err); refused != nil {
 		return state, refused
 	}
-	if s.groupScoped() {
+	if s.IsGroupScoped() {
 		return s.access.load(ctx, readAll)
 	}
-	if err == nil || s.authorized || !fleet.ValidName(s.group) {
+	if err == nil || s.authorized || !fleet.ValidName(s.Group) {
 		return state, err
 	}
-	viewer := delegated{direct: direct{s}, groups: []string{s.group}}
+	viewer := delegated{direct: direct{s}, groups: []string{s.Group}}
 	if own, err := viewer.load(ctx, readAll); !errors.Is(err, consul.ErrDenied) {
 		s.access = viewer
 		return own, err
@@ -141,51 +141,51 @@ func (s *Session) read(ctx context.Context, readAll func() (fleet.State, error))
 	return state, err
 }
 
-// authorize rejects a command that the token's role does not allow, before any output or prompt. readErr is the error
+// Authorize rejects a command that the token's role does not allow, before any output or prompt. readErr is the error
 // from reading the whole fleet; if it is nil, read-only use is always allowed.
-func (s *Session) authorize(ctx context.Context, readErr error) error {
-	command, known := rbac.Named(s.command)
-	needsNoRoles := command.Needs == rbac.Viewer && (readErr == nil || !s.anyGroup)
+func (s *Session) Authorize(ctx context.Context, readErr error) error {
+	command, known := rbac.Named(s.Command)
+	needsNoRoles := command.Needs == rbac.Viewer && (readErr == nil || !s.AnyGroup)
 	if !known || s.authorized || needsNoRoles {
 		return nil
 	}
 	// A token that has only some admin permissions stays direct, and Consul reports the missing one later. A reverse
 	// proxy may not forward this call.
-	missing, err := s.client.Missing(ctx, rbac.Changes(s.name))
-	if !errors.Is(err, consul.ErrDenied) && len(missing) < len(rbac.Changes(s.name)) {
+	missing, err := s.Consul.Missing(ctx, rbac.Changes(s.Fleet))
+	if !errors.Is(err, consul.ErrDenied) && len(missing) < len(rbac.Changes(s.Fleet)) {
 		s.authorized = true
 		return nil
 	}
-	h, err := rbac.Of(ctx, s.client, s.name)
+	h, err := rbac.Of(ctx, s.Consul, s.Fleet)
 	if err != nil {
 		return cmp.Or(readErr, err)
 	}
 	d := delegated{direct: direct{s}, holder: &h}
 	if !h.May(command) {
-		d.groups = []string{s.group}
-		if s.anyGroup {
+		d.groups = []string{s.Group}
+		if s.AnyGroup {
 			d.groups = slices.Sorted(maps.Keys(h.Groups))
 		}
 		d.groups = slices.DeleteFunc(d.groups, func(group string) bool { return !h.May(command, group) })
 	}
 	s.access, s.authorized = d, true
-	onlyReads := readErr == nil && (s.dryRun || command.Reads)
-	if h.May(command) || s.groupScoped() || onlyReads {
+	onlyReads := readErr == nil && (s.DryRun || command.Reads)
+	if h.May(command) || s.IsGroupScoped() || onlyReads {
 		return nil
 	}
-	return MissingRole(h, s.name, command, s.group, readErr)
+	return MissingRole(h, s.Fleet, command, s.Group, readErr)
 }
 
-// delegate returns the roles of a token that submits operations through the coordinator, or nil.
-func (s *Session) delegate() *rbac.Holder {
+// DelegatingHolder returns the roles of a token that submits operations through the coordinator, or nil.
+func (s *Session) DelegatingHolder() *rbac.Holder {
 	d, _ := s.access.(delegated)
 	return d.holder
 }
 
-// needsFleetRole returns the error for a token whose role is limited to groups.
-func (s *Session) needsFleetRole(h rbac.Holder) error {
-	command, _ := rbac.Named(s.command)
-	return MissingRole(h, s.name, command, "", nil)
+// NeedsFleetRole returns the error for a token whose role is limited to groups.
+func (s *Session) NeedsFleetRole(h rbac.Holder) error {
+	command, _ := rbac.Named(s.Command)
+	return MissingRole(h, s.Fleet, command, "", nil)
 }
 
 // delegated is the access of a token that relies on the coordinator. It reads the per-group records that the leader
@@ -205,7 +205,7 @@ func (d delegated) load(ctx context.Context, readAll func() (fleet.State, error)
 		return readAll()
 	}
 	for i, group := range d.groups {
-		s, err := records.LoadGroupState(ctx, d.s.client, d.s.name, group, time.Now())
+		s, err := records.LoadGroupState(ctx, d.s.Consul, d.s.Fleet, group, time.Now())
 		if i == 0 || err != nil {
 			if all = s.State; err != nil {
 				return all, err
@@ -242,7 +242,7 @@ func (d delegated) watch(ctx context.Context, first State, show func(State) erro
 		case err == nil:
 			err = show(state)
 		case errors.Is(err, consul.ErrUnavailable) && !out:
-			d.s.ui.Progress(err.Error())
+			d.s.UI.Progress(err.Error())
 		}
 		if out = errors.Is(err, consul.ErrUnavailable); err != nil && !out {
 			return err
@@ -255,15 +255,15 @@ func (d delegated) submit(ctx context.Context, op fleet.Operation, ask fleet.Sub
 		return op, write()
 	}
 	s := d.s
-	command, _ := rbac.Named(s.command)
+	command, _ := rbac.Named(s.Command)
 	group := ""
 	if len(op.Groups) > 0 {
 		group = op.Groups[0]
 	}
-	a := submission{client: s.client, name: s.name, keys: fleet.KeysOf(s.name),
+	a := submission{client: s.Consul, name: s.Fleet, keys: fleet.KeysOf(s.Fleet),
 		inbox: d.holder.Desk(command, group), id: ulid.Make().String()}
 	entry := s.takeAuditEntry(*d.holder)
-	ask.Format, ask.By, ask.Audit = fleet.Format, s.caller.Name, entry
+	ask.Format, ask.By, ask.Audit = fleet.Format, s.Caller.Name, entry
 	answer, err := a.send(ctx, ask)
 	switch {
 	case err != nil:
@@ -312,9 +312,9 @@ func (s submission) send(ctx context.Context, ask fleet.Submission) (answer flee
 	if err != nil {
 		return answer, err
 	}
-	settle, stop := context.WithTimeout(context.WithoutCancel(ctx), startTimeout+resultTimeout)
+	settle, stop := context.WithTimeout(context.WithoutCancel(ctx), StartTimeout+ResultTimeout)
 	defer stop()
-	for end := time.Now().Add(startTimeout); settle.Err() == nil; time.Sleep(receiptInterval) {
+	for end := time.Now().Add(StartTimeout); settle.Err() == nil; time.Sleep(receiptInterval) {
 		e, found, err := s.client.Get(settle, key)
 		switch {
 		case err != nil:

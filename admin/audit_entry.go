@@ -44,8 +44,8 @@ func (s *Session) AuditGroup(group string) {
 	s.audit.entry.Groups = append(s.audit.entry.Groups, group)
 }
 
-// auditPlan adds the plan to the pending audit entry.
-func (s *Session) auditPlan(plan specdiff.Saved) {
+// AuditPlan adds the plan to the pending audit entry.
+func (s *Session) AuditPlan(plan specdiff.Saved) {
 	var lines []string
 	for _, l := range plan.Lines {
 		lines = append(lines, l.Group+": "+l.Change())
@@ -62,13 +62,13 @@ func (s *Session) auditWrite(ctx context.Context, ops []consul.Op) {
 	}
 	ctx = context.WithoutCancel(ctx)
 	var err error
-	if remote := s.caller.Remote; remote != nil {
+	if remote := s.Caller.Remote; remote != nil {
 		err = audit.LogServed(ctx, remote.Consul, keys, entry)
 	} else {
-		err = audit.Submit(ctx, s.client, keys, withOwnToken(ctx, s.client, entry))
+		err = audit.Submit(ctx, s.Consul, keys, withOwnToken(ctx, s.Consul, entry))
 	}
 	if err != nil && !errors.Is(err, consul.ErrDenied) {
-		s.progressf("warning: the change was made, but may be missing from redfleet audit: %v", err)
+		s.Progressf("warning: the change was made, but may be missing from redfleet audit: %v", err)
 	}
 }
 
@@ -114,7 +114,7 @@ func (s *Session) takeAuditEntry(h rbac.Holder) *fleet.Audit {
 	defer s.audit.mu.Unlock()
 	a := s.audit.entry
 	s.audit.written = true
-	if s.caller.Remote == nil {
+	if s.Caller.Remote == nil {
 		a.Accessor, a.Who = h.Accessor, strings.TrimSpace(a.Who+" ("+h.Name+")")
 	}
 	return &a
@@ -122,7 +122,7 @@ func (s *Session) takeAuditEntry(h rbac.Holder) *fleet.Audit {
 
 // attest attests to audit entry id in the name of the coordinator that served the API call.
 func (s *Session) attest(ctx context.Context, a fleet.Audit, id string, op fleet.Operation) {
-	remote, keys := s.caller.Remote, fleet.KeysOf(s.name)
+	remote, keys := s.Caller.Remote, fleet.KeysOf(s.Fleet)
 	if remote == nil {
 		return
 	}
@@ -132,7 +132,7 @@ func (s *Session) attest(ctx context.Context, a fleet.Audit, id string, op fleet
 		a.ID = ulid.Make().String()
 	}
 	if err := audit.LogServed(context.WithoutCancel(ctx), remote.Consul, keys, a); err != nil && !errors.Is(err, consul.ErrDenied) {
-		s.progressf("warning: the change was made, but its entry in redfleet audit may have no witness: %v", err)
+		s.Progressf("warning: the change was made, but its entry in redfleet audit may have no witness: %v", err)
 	}
 }
 

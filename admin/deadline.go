@@ -12,17 +12,17 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
-// usesDefault reports whether the caller left out a flag.
-func (s *Session) usesDefault(flag string) bool {
-	return !slices.ContainsFunc(s.caller.Args, func(arg string) bool { return strings.HasPrefix(arg, "--"+flag+"=") })
+// UsesDefault reports whether the caller left out a flag.
+func (s *Session) UsesDefault(flag string) bool {
+	return !slices.ContainsFunc(s.Caller.Args, func(arg string) bool { return strings.HasPrefix(arg, "--"+flag+"=") })
 }
 
-// withTimeout limits a wait for the groups, or for the fleet if none is named. Unless the caller has set a limit, the
+// WithTimeout limits a wait for the groups, or for the fleet if none is named. Unless the caller has set a limit, the
 // timeout counts from the last progress of their servers.
-func (s *Session) withTimeout(
+func (s *Session) WithTimeout(
 	ctx context.Context, timeout time.Duration, groups ...string,
 ) (context.Context, context.CancelFunc) {
-	if !s.usesDefault("timeout") {
+	if !s.UsesDefault("timeout") {
 		return context.WithTimeout(ctx, timeout)
 	}
 	access := s.access
@@ -30,7 +30,7 @@ func (s *Session) withTimeout(
 		ctx, cancel := context.WithTimeout(ctx, consul.RetryWindow)
 		defer cancel()
 		state, _ := access.load(ctx, func() (fleet.State, error) { // unreadable records show no progress
-			return records.LoadState(ctx, s.client, s.name, time.Now(), false)
+			return records.LoadState(ctx, s.Consul, s.Fleet, time.Now(), false)
 		})
 		return state.LastAdvance(groups...)
 	})
@@ -44,5 +44,5 @@ func (s *Session) withOperationTimeout(
 	if op.Within > 0 && !op.Extend || op.Kind == fleet.OperationShardFailover {
 		return context.WithTimeout(ctx, timeout)
 	}
-	return s.withTimeout(ctx, timeout, op.Groups...)
+	return s.WithTimeout(ctx, timeout, op.Groups...)
 }

@@ -193,8 +193,8 @@ func TokenCommand(r rbac.Role, group string) string {
 	return fmt.Sprintf("redfleet role policy %s%s --create FILE --name WHO", r, group)
 }
 
-// refusal returns an error that lists the reasons, or nil if there are none.
-func refusal(reasons []string) error {
+// Refusal returns an error that lists the reasons, or nil if there are none.
+func Refusal(reasons []string) error {
 	if len(reasons) == 0 {
 		return nil
 	}

@@ -22,7 +22,7 @@ func (s *Session) chosenLimit(state fleet.State, g fleet.GroupSpec) *shards.Chos
 		return nil
 	}
 	raise := func(ctx context.Context, limit int64) error {
-		s.progressf("raising the chosen maxmemory of group %s to %s, so that the data fits", g.Name, text.Bytes(limit))
+		s.Progressf("raising the chosen maxmemory of group %s to %s, so that the data fits", g.Name, text.Bytes(limit))
 		if err := s.raiseMemory(ctx, g, limit); err != nil {
 			return fmt.Errorf(`the data needs maxmemory = "%dmb" in [group.config], and the chosen limit cannot be raised: %w`, limit>>20, err)
 		}
@@ -42,8 +42,8 @@ func (s *Session) raiseMemory(ctx context.Context, g fleet.GroupSpec, limit int6
 	if now.Records.InRollout(g.Name) {
 		return errors.New("the group has a rollout in progress; see: redfleet operations")
 	}
-	op := s.newOperation(fleet.OperationSettings, []string{g.Name})
+	op := s.NewOperation(fleet.OperationSettings, []string{g.Name})
 	op.MemoryLimit = limit
-	_, err = s.runOperation(ctx, now, op, raiseTimeout)
+	_, err = s.RunOperation(ctx, now, op, raiseTimeout)
 	return err
 }

@@ -40,10 +40,10 @@ func (f FleetCreation) CheckConsul(ctx context.Context, client *consul.Client, n
 		"could take over the fleet and its data; %s", name, advice)
 }
 
-// checkCreation calls CheckConsul if writing a spec would create the fleet.
-func (e *editor) checkCreation(ctx context.Context, f FleetCreation) error {
-	if e.now.Spec != nil {
+// CheckCreation calls CheckConsul if writing a spec would create the fleet.
+func (e *Editor) CheckCreation(ctx context.Context, f FleetCreation) error {
+	if e.Records.Spec != nil {
 		return nil
 	}
-	return f.CheckConsul(ctx, e.s.client, e.s.name)
+	return f.CheckConsul(ctx, e.Session.Consul, e.Session.Fleet)
 }

@@ -17,104 +17,104 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
-// startTimeout is how long the coordinator has to accept a submission, or to start a switchover before it runs locally.
-const startTimeout = 10 * time.Second
+// StartTimeout is how long the coordinator has to accept a submission, or to start a switchover before it runs locally.
+const StartTimeout = 10 * time.Second
 
-func (s *Session) newOperation(kind fleet.OperationKind, groups []string) fleet.Operation {
-	return operation.New(ulid.Make().String(), s.caller.Name, time.Now(), kind, groups)
+func (s *Session) NewOperation(kind fleet.OperationKind, groups []string) fleet.Operation {
+	return operation.New(ulid.Make().String(), s.Caller.Name, time.Now(), kind, groups)
 }
 
-// submit creates an operation that does not change the spec, and returns it with its final ID.
-func (s *Session) submit(ctx context.Context, op fleet.Operation) (fleet.Operation, error) {
+// Submit creates an operation that does not change the spec, and returns it with its final ID.
+func (s *Session) Submit(ctx context.Context, op fleet.Operation) (fleet.Operation, error) {
 	return s.SubmitWith(ctx, op, fleet.Submission{Request: &op}, func() error {
 		value, err := records.Encode(op)
 		if err == nil {
-			_, err = s.client.Txn(ctx, consul.Create(fleet.KeysOf(s.name).Operation(op.ID), value))
+			_, err = s.Consul.Txn(ctx, consul.Create(fleet.KeysOf(s.Fleet).Operation(op.ID), value))
 		}
 		return err
 	})
 }
 
-// track announces a submitted operation and, if requested, waits for it.
-func (s *Session) track(ctx context.Context, op fleet.Operation, w Waiting) (fleet.Operation, error) {
-	if err := s.ui.Show(Submitted{s.name, op}); err != nil || !w.Wait {
+// Track announces a submitted operation and, if requested, waits for it.
+func (s *Session) Track(ctx context.Context, op fleet.Operation, w Waiting) (fleet.Operation, error) {
+	if err := s.UI.Show(Submitted{s.Fleet, op}); err != nil || !w.Wait {
 		return op, err
 	}
-	return s.await(ctx, op, w.Timeout)
+	return s.Await(ctx, op, w.Timeout)
 }
 
-// submitOnly submits an operation for a caller that does not wait. It requires a leader, because nobody would withdraw
+// SubmitOnly submits an operation for a caller that does not wait. It requires a leader, because nobody would withdraw
 // the operation, and masters must not move unexpectedly later.
-func (s *Session) submitOnly(ctx context.Context, state State, op fleet.Operation) (*operation.Entry, error) {
-	err := requireLeader(state)
+func (s *Session) SubmitOnly(ctx context.Context, state State, op fleet.Operation) (*operation.Entry, error) {
+	err := RequireLeader(state)
 	if err == nil {
-		op, err = s.submit(ctx, op)
+		op, err = s.Submit(ctx, op)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return new(kinds.All().Entry(op)), s.ui.Show(Submitted{s.name, op})
+	return new(kinds.All().Entry(op)), s.UI.Show(Submitted{s.Fleet, op})
 }
 
-// runOperation submits op to the leader and waits for it.
-func (s *Session) runOperation(ctx context.Context, state State, op fleet.Operation, timeout time.Duration) (fleet.Operation, error) {
-	err := requireLeader(state)
+// RunOperation submits op to the leader and waits for it.
+func (s *Session) RunOperation(ctx context.Context, state State, op fleet.Operation, timeout time.Duration) (fleet.Operation, error) {
+	err := RequireLeader(state)
 	if err == nil {
-		op, err = s.submit(ctx, op)
+		op, err = s.Submit(ctx, op)
 	}
 	if err != nil {
 		return op, err
 	}
-	return s.awaitOrWithdraw(ctx, op, timeout, func(op fleet.Operation) bool { return op.Waits != "" })
+	return s.AwaitOrWithdraw(ctx, op, timeout, func(op fleet.Operation) bool { return op.Waits != "" })
 }
 
-func requireLeader(state State) error {
-	if leaderless(state.Records) {
+func RequireLeader(state State) error {
+	if IsLeaderless(state.Records) {
 		return WithCode(ExitUnreachable, errors.New("no coordinator is leader, and this command requires one; "+
 			"nothing was changed; start a coordinator"))
 	}
 	return nil
 }
 
-// leaderless reports whether the fleet is known to have no leader.
-func leaderless(state fleet.State) bool { return state.Leader != nil && *state.Leader == "" }
+// IsLeaderless reports whether the fleet is known to have no leader.
+func IsLeaderless(state fleet.State) bool { return state.Leader != nil && *state.Leader == "" }
 
 // NoLeader explains a wait that cannot progress.
 const NoLeader = "no coordinator is leader; start one so that pending work can continue"
 
-// phaseTest is a condition on the state of an operation.
-type phaseTest func(fleet.Operation) bool
+// PhaseTest is a condition on the state of an operation.
+type PhaseTest func(fleet.Operation) bool
 
-func isDone(op fleet.Operation) bool    { return op.Phase == fleet.OperationDone }
-func isOpen(op fleet.Operation) bool    { return !isDone(op) }
-func isStarted(op fleet.Operation) bool { return op.Phase != fleet.OperationPending }
+func IsDone(op fleet.Operation) bool    { return op.Phase == fleet.OperationDone }
+func IsOpen(op fleet.Operation) bool    { return !IsDone(op) }
+func IsStarted(op fleet.Operation) bool { return op.Phase != fleet.OperationPending }
 
-// await reports an operation's progress until it is done. A refusal or halt is returned as the error instead.
-func (s *Session) await(ctx context.Context, op fleet.Operation, timeout time.Duration) (fleet.Operation, error) {
-	return s.follow(ctx, op, timeout, func(op fleet.Operation) bool { return !op.Refused && !op.Halted }, isDone)
+// Await reports an operation's progress until it is done. A refusal or halt is returned as the error instead.
+func (s *Session) Await(ctx context.Context, op fleet.Operation, timeout time.Duration) (fleet.Operation, error) {
+	return s.Follow(ctx, op, timeout, func(op fleet.Operation) bool { return !op.Refused && !op.Halted }, IsDone)
 }
 
-var errWithdrawn = errors.New("no coordinator started the operation, so it was withdrawn; nothing was changed")
+var ErrWithdrawn = errors.New("no coordinator started the operation, so it was withdrawn; nothing was changed")
 
-// awaitOrWithdraw waits for op. It withdraws an operation that has not started in time, so that masters do not move
+// AwaitOrWithdraw waits for op. It withdraws an operation that has not started in time, so that masters do not move
 // unexpectedly later.
-func (s *Session) awaitOrWithdraw(ctx context.Context, op fleet.Operation, timeout time.Duration, report phaseTest) (fleet.Operation, error) {
-	op, err := s.follow(ctx, op, timeout, report, isDone)
-	if !isStarted(op) && s.withdraw(ctx, op) == nil {
-		return op, WithCode(ExitUnreachable, errWithdrawn)
+func (s *Session) AwaitOrWithdraw(ctx context.Context, op fleet.Operation, timeout time.Duration, report PhaseTest) (fleet.Operation, error) {
+	op, err := s.Follow(ctx, op, timeout, report, IsDone)
+	if !IsStarted(op) && s.Withdraw(ctx, op) == nil {
+		return op, WithCode(ExitUnreachable, ErrWithdrawn)
 	}
 	return op, err
 }
 
-// follow waits until an operation is done, halts or satisfies enough. It reports each new state that satisfies report.
-func (s *Session) follow(ctx context.Context, op fleet.Operation, timeout time.Duration, report, enough phaseTest) (fleet.Operation, error) {
+// Follow waits until an operation is done, halts or satisfies enough. It reports each new state that satisfies report.
+func (s *Session) Follow(ctx context.Context, op fleet.Operation, timeout time.Duration, report, enough PhaseTest) (fleet.Operation, error) {
 	// The timeout of a switchover is for its start and its recovery, and not for the comparison before it.
-	extends := s.usesDefault("timeout") || op.Kind == fleet.OperationFailover || op.Kind == fleet.OperationShardFailover
+	extends := s.UsesDefault("timeout") || op.Kind == fleet.OperationFailover || op.Kind == fleet.OperationShardFailover
 	for {
 		compared := false
 		var err error
 		op, err = s.followOnce(ctx, op, timeout, report, enough, func() { compared = true })
-		if err == nil || isDone(op) || op.Halted || ctx.Err() != nil || !compared || !extends {
+		if err == nil || IsDone(op) || op.Halted || ctx.Err() != nil || !compared || !extends {
 			return op, err
 		}
 	}
@@ -122,16 +122,16 @@ func (s *Session) follow(ctx context.Context, op fleet.Operation, timeout time.D
 
 // followOnce is follow with a single timeout. It calls comparing when it sees that a leader compares replicas for op.
 func (s *Session) followOnce(
-	ctx context.Context, op fleet.Operation, timeout time.Duration, report, enough phaseTest, comparing func(),
+	ctx context.Context, op fleet.Operation, timeout time.Duration, report, enough PhaseTest, comparing func(),
 ) (fleet.Operation, error) {
 	ctx, cancel := s.withOperationTimeout(ctx, timeout, op)
 	defer cancel()
-	keys := fleet.KeysOf(s.name)
+	keys := fleet.KeysOf(s.Fleet)
 	last := ""
-	progress := progressFilter{show: s.ui.Progress}
-	defer func() { progress.stop(isOpen(op) && !op.Halted && !enough(op)) }()
+	progress := progressFilter{show: s.UI.Progress}
+	defer func() { progress.stop(IsOpen(op) && !op.Halted && !enough(op)) }()
 	var bad error
-	err := watchRequest(ctx, s.client, s.name, op, func(state fleet.State) {
+	err := watchRequest(ctx, s.Consul, s.Fleet, op, func(state fleet.State) {
 		if problem := state.Problems[keys.Operation(op.ID)]; problem != "" {
 			bad = errors.New(problem)
 			cancel()
@@ -141,7 +141,7 @@ func (s *Session) followOnce(
 			op = next
 		}
 		line := kinds.All().DescribeProgress(op)
-		if leaderless(state) {
+		if IsLeaderless(state) {
 			line += "; " + NoLeader
 		} else if op.Comparing() {
 			comparing()
@@ -176,7 +176,7 @@ func (s *Session) followOnce(
 // immediateProgress returns the part of a progress line that is shown without delay. That is all of it if an operator
 // has to act, and for a brief operation, which reports its steps as waits.
 func immediateProgress(state fleet.State, op fleet.Operation, line string) string {
-	if kind, _ := kinds.All().Of(op.Kind); kind.Brief || op.Paused != "" || leaderless(state) {
+	if kind, _ := kinds.All().Of(op.Kind); kind.Brief || op.Paused != "" || IsLeaderless(state) {
 		return line
 	}
 	op.Waits = ""
@@ -224,15 +224,15 @@ func watchKeys(ctx context.Context, client *consul.Client, keys []string, fn fun
 	return ctx.Err()
 }
 
-// errStarted means the coordinator has already started the request.
-var errStarted = errors.New("the operation has already started")
+// ErrStarted means the coordinator has already started the request.
+var ErrStarted = errors.New("the operation has already started")
 
-// withdraw cancels a request that has not started.
-func (s *Session) withdraw(ctx context.Context, op fleet.Operation) error {
+// Withdraw cancels a request that has not started.
+func (s *Session) Withdraw(ctx context.Context, op fleet.Operation) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
 	for {
-		e, found, err := s.client.Get(ctx, fleet.KeysOf(s.name).Operation(op.ID))
+		e, found, err := s.Consul.Get(ctx, fleet.KeysOf(s.Fleet).Operation(op.ID))
 		if err != nil || !found {
 			return err
 		}
@@ -241,7 +241,7 @@ func (s *Session) withdraw(ctx context.Context, op fleet.Operation) error {
 		case err != nil:
 			return err
 		case now.Phase != fleet.OperationPending:
-			return errStarted
+			return ErrStarted
 		}
 		now.Phase = fleet.OperationDone
 		now.Refused = true
@@ -250,8 +250,21 @@ func (s *Session) withdraw(ctx context.Context, op fleet.Operation) error {
 		if err != nil {
 			return err
 		}
-		if _, err = s.client.Txn(ctx, consul.CAS(e.Key, b, e.Index)); !errors.Is(err, consul.ErrConflict) {
+		if _, err = s.Consul.Txn(ctx, consul.CAS(e.Key, b, e.Index)); !errors.Is(err, consul.ErrConflict) {
 			return err
 		}
 	}
+}
+
+// ResultTimeout is how long past the deadline to wait for the coordinator's result.
+const ResultTimeout = 5 * time.Second
+
+// MovingSlots returns an error if an operation is already moving the cluster's slots.
+func MovingSlots(now fleet.State, group string) (err error) {
+	for _, op := range operation.Open(now) {
+		if (op.Kind == fleet.OperationScale || op.Kind == fleet.OperationReshard && !op.Halted) && op.Groups[0] == group {
+			err = fmt.Errorf("operation %s is moving the slots of %s; wait for it to complete: redfleet operations --watch", op.ID, group)
+		}
+	}
+	return err
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/clusterjobs"
 	"github.com/redfleet/redfleet/coordinator/operation/datacopy"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
@@ -22,8 +24,8 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// maxQueries limits the agents or servers that a command queries at a time.
-const maxQueries = 256
+// MaxQueries limits the agents or servers that a command queries at a time.
+const MaxQueries = 256
 
 // State is a snapshot of a fleet with its groups' health.
 type State struct {
@@ -32,13 +34,13 @@ type State struct {
 	Groups  []fleet.Assessment
 }
 
-func newState(name string, state fleet.State) State {
+func NewState(name string, state fleet.State) State {
 	return State{Name: name, Records: state, Groups: assess.Fleet(state)}
 }
 
 // Load reads the whole fleet, retrying while Consul has no leader. It never writes (hazard K6).
 func (s *Session) Load(ctx context.Context) (out State, err error) {
-	err = s.withRetry(ctx, func(ctx context.Context) (err error) {
+	err = s.WithRetry(ctx, func(ctx context.Context) (err error) {
 		out, err = s.LoadOnce(ctx)
 		return err
 	})
@@ -48,7 +50,7 @@ func (s *Session) Load(ctx context.Context) (out State, err error) {
 // LoadGroup is like Load, but fails if group is set and does not exist. A token scoped to that
 // group is sufficient.
 func (s *Session) LoadGroup(ctx context.Context, group string) (State, error) {
-	s.group = group
+	s.Group = group
 	state, err := s.Load(ctx)
 	if err != nil || group == "" {
 		return state, err
@@ -58,11 +60,11 @@ func (s *Session) LoadGroup(ctx context.Context, group string) (State, error) {
 
 // LoadOnce is like Load, but does not retry.
 func (s *Session) LoadOnce(ctx context.Context) (State, error) {
-	if err := s.connect(); err != nil {
+	if err := s.Connect(); err != nil {
 		return State{}, err
 	}
-	state, err := s.read(ctx, func() (fleet.State, error) { return records.LoadState(ctx, s.client, s.name, time.Now(), true) })
-	return newState(s.name, state), err
+	state, err := s.ReadRecords(ctx, func() (fleet.State, error) { return records.LoadState(ctx, s.Consul, s.Fleet, time.Now(), true) })
+	return NewState(s.Fleet, state), err
 }
 
 // CheckGroup returns a usage error if the fleet has no such group.
@@ -86,14 +88,14 @@ func RequireSupportedDaemons(state fleet.State) error {
 	return nil
 }
 
-// withProxies adds proxy health. Only read-only commands use it, so a proxy never blocks a change.
-func (s State) withProxies() State {
+// WithProxies adds proxy health. Only read-only commands use it, so a proxy never blocks a change.
+func (s State) WithProxies() State {
 	s.Groups = fleetstatus.WithProxies(s.Records, s.Groups)
 	return s
 }
 
-// only limits the assessments and requests to group, unless it is empty.
-func (s State) only(group string) State {
+// Only limits the assessments and requests to group, unless it is empty.
+func (s State) Only(group string) State {
 	if group == "" {
 		return s
 	}
@@ -105,7 +107,7 @@ func (s State) only(group string) State {
 	return s
 }
 
-func (s State) isCluster(group string) bool {
+func (s State) IsCluster(group string) bool {
 	if s.Records.Spec == nil {
 		return false
 	}
@@ -136,7 +138,7 @@ func (s *Session) OpenGroup(ctx context.Context, group string) (g LiveGroup, err
 		return g, err
 	}
 	state := g.Records
-	if g.Key, err = s.sealingKey(ctx, state); err != nil {
+	if g.Key, err = s.SealingKey(ctx, state); err != nil {
 		return g, err
 	}
 	g.Record = state.Groups[group]
@@ -145,32 +147,32 @@ func (s *Session) OpenGroup(ctx context.Context, group string) (g LiveGroup, err
 	}
 	spec := state.Spec.Spec.WithDefaults()
 	g.Spec, _ = spec.Group(group)
-	g.Servers, err = s.servers(ctx, state, g.Key, group)
+	g.Servers, err = s.GroupServers(ctx, state, g.Key, group)
 	g.Servers.ChosenLimit = s.chosenLimit(state, g.Spec)
 	return g, err
 }
 
-// servers returns the connection details for a serving group.
-func (s *Session) servers(ctx context.Context, state fleet.State, key secret.Key, group string) (shards.Servers, error) {
-	sec, found, err := s.readSecret(ctx, group)
+// GroupServers returns the connection details for a serving group.
+func (s *Session) GroupServers(ctx context.Context, state fleet.State, key secret.Key, group string) (shards.Servers, error) {
+	sec, found, err := s.ReadSecret(ctx, group)
 	if err == nil && !found {
 		err = fmt.Errorf("group %q has no password in Consul; see: redfleet status %s", group, group)
 	}
 	if err != nil {
 		return shards.Servers{}, err
 	}
-	return shards.Open(state, key, sec, redis.Network{Dialer: s.dialer})
+	return shards.Open(state, key, sec, redis.Network{Dialer: s.Dialer})
 }
 
-// readSecret reads a group's encrypted secret.
-func (s *Session) readSecret(ctx context.Context, group string) (rec fleet.Secret, found bool, _ error) {
-	if err := s.connect(); err != nil {
+// ReadSecret reads a group's encrypted secret.
+func (s *Session) ReadSecret(ctx context.Context, group string) (rec fleet.Secret, found bool, _ error) {
+	if err := s.Connect(); err != nil {
 		return rec, false, err
 	}
-	at := fleet.KeysOf(s.name).Secret(group)
+	at := fleet.KeysOf(s.Fleet).Secret(group)
 	var entry consul.Entry
-	err := s.withRetry(ctx, func(ctx context.Context) (err error) {
-		entry, found, err = s.client.Get(ctx, at)
+	err := s.WithRetry(ctx, func(ctx context.Context) (err error) {
+		entry, found, err = s.Consul.Get(ctx, at)
 		return err
 	})
 	if err != nil {
@@ -182,20 +184,20 @@ func (s *Session) readSecret(ctx context.Context, group string) (rec fleet.Secre
 	return rec, found, err
 }
 
-// sealingKey loads the key for encryption. It rejects another fleet's key, which this fleet's nodes
+// SealingKey loads the key for encryption. It rejects another fleet's key, which this fleet's nodes
 // would lack, unless the control record shows that this fleet uses it too.
-func (s *Session) sealingKey(ctx context.Context, now fleet.State) (secret.Key, error) {
-	key, err := s.target.FleetKey(ctx)
+func (s *Session) SealingKey(ctx context.Context, now fleet.State) (secret.Key, error) {
+	key, err := s.Target.FleetKey(ctx)
 	if now.Control != nil { // during a key rotation, the file holds two keys
 		key = key.For(now.Control.Recipient)
 	}
-	if err != nil || key.Fleet() == "" || key.Fleet() == s.name {
+	if err != nil || key.Fleet() == "" || key.Fleet() == s.Fleet {
 		return key, err
 	}
 	if now.Control != nil && now.Control.Recipient == key.Recipient() {
 		return key, nil
 	}
-	return secret.Key{}, fmt.Errorf("the key belongs to fleet %q, not %q: pass the right key with --key, or correct the fleet name", key.Fleet(), s.name)
+	return secret.Key{}, fmt.Errorf("the key belongs to fleet %q, not %q: pass the right key with --key, or correct the fleet name", key.Fleet(), s.Fleet)
 }
 
 // RecordEvent records a change to a group's data as an event, and so in the audit log, even if ctx is
@@ -203,13 +205,13 @@ func (s *Session) sealingKey(ctx context.Context, now fleet.State) (secret.Key, 
 func (s *Session) RecordEvent(ctx context.Context, group, what, why string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
-	if err := s.connect(); err != nil {
+	if err := s.Connect(); err != nil {
 		return err
 	}
 	s.AuditGroup(group)
-	event, err := records.Encode(fleet.Event{At: time.Now(), Who: s.caller.Name, Group: group, What: what, Why: why})
+	event, err := records.Encode(fleet.Event{At: time.Now(), Who: s.Caller.Name, Group: group, What: what, Why: why})
 	if err == nil {
-		_, err = s.client.Txn(ctx, consul.Create(fleet.KeysOf(s.name).Event(ulid.Make().String()), event))
+		_, err = s.Consul.Txn(ctx, consul.Create(fleet.KeysOf(s.Fleet).Event(ulid.Make().String()), event))
 	}
 	return err
 }
@@ -222,7 +224,7 @@ func (s *Session) BeginCopy(ctx context.Context, kind fleet.OperationKind, group
 	if err != nil {
 		return nil, err
 	}
-	op, err := datacopy.New(now.Records, s.newOperation(kind, nil), group)
+	op, err := datacopy.New(now.Records, s.NewOperation(kind, nil), group)
 	if err != nil {
 		return nil, err
 	}
@@ -232,12 +234,12 @@ func (s *Session) BeginCopy(ctx context.Context, kind fleet.OperationKind, group
 		defer cancel()
 		value, err := records.Encode(op)
 		if err == nil {
-			_, err = s.client.Txn(ctx, consul.Set(fleet.KeysOf(s.name).Operation(op.ID), value))
+			_, err = s.Consul.Txn(ctx, consul.Set(fleet.KeysOf(s.Fleet).Operation(op.ID), value))
 		}
 		return err
 	}
 	if err := write(); err != nil {
-		s.ui.Progress("warning: other operations will not wait for this " + string(kind) + ": " + err.Error())
+		s.UI.Progress("warning: other operations will not wait for this " + string(kind) + ": " + err.Error())
 	}
 	ended := make(chan struct{})
 	var renewing sync.WaitGroup
@@ -265,9 +267,40 @@ func (s *Session) BeginCopy(ctx context.Context, kind fleet.OperationKind, group
 		if write() == nil { // even if ctx is done
 			return
 		}
-		if err := s.withRetry(ctx, func(context.Context) error { return write() }); err != nil {
-			s.ui.Progress(fmt.Sprintf("warning: cannot record the result of this %s, so redfleet status may show it as "+
+		if err := s.WithRetry(ctx, func(context.Context) error { return write() }); err != nil {
+			s.UI.Progress(fmt.Sprintf("warning: cannot record the result of this %s, so redfleet status may show it as "+
 				"interrupted; to dismiss that, run redfleet operations abort %s: %v", kind, op.ID, err))
 		}
 	}, nil
+}
+
+func (s *Session) OpenClusterJobs(ctx context.Context, now fleet.State, group string) (*clusterjobs.Runner, error) {
+	key, err := s.Target.FleetKey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	servers, err := s.GroupServers(ctx, now, key, group)
+	if err != nil {
+		return nil, err
+	}
+	password, err := secret.NewPassword(servers.Password)
+	if err != nil {
+		return nil, err
+	}
+	layout := now.Cluster(group)
+	if layout == nil {
+		return nil, errors.New("the addresses of the instances are not known yet")
+	}
+	return clusterjobs.Open(clusterjobs.Options{Layout: layout, Password: password, Network: servers.Network,
+		HasModules: clusterjobs.HasModules(now, group)}), nil
+}
+
+func SpecOf(name string, state fleet.State) (*fleet.Spec, error) {
+	if state.Spec != nil {
+		return &state.Spec.Spec, nil
+	}
+	if halt := fleetstatus.WhyHalted(state); halt != "" {
+		return nil, errors.New(halt)
+	}
+	return nil, fmt.Errorf("fleet %q has no spec in Consul; create one with: redfleet apply FILE", name)
 }

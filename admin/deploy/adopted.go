@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/setup"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/coordinator/adopt"
 	"github.com/redfleet/redfleet/internal/config/specfile"
@@ -55,7 +56,7 @@ func (r *run) adoptionNotes() (notes []string) {
 			"to take it over, start with: redfleet adopt --all --dry-run", strings.Join(namesOf(hosts), ", ")))
 	}
 	var names []string
-	for _, g := range admin.UnlistedGroups(r.state, r.spec) {
+	for _, g := range spec.UnlistedGroups(r.state, r.spec) {
 		names = append(names, g.Name)
 	}
 	if len(names) > 0 {
@@ -78,7 +79,7 @@ func (r *run) hasAdopted(h *host) bool {
 
 // withAdoptedEngines adds the engines of the host's groups that the spec file lacks. A replacement needs them too.
 func (r *run) withAdoptedEngines(h *host, engines []string) []string {
-	for _, g := range (fleet.Spec{Groups: admin.UnlistedGroups(r.state, r.spec)}).WithDefaults().Groups {
+	for _, g := range (fleet.Spec{Groups: spec.UnlistedGroups(r.state, r.spec)}).WithDefaults().Groups {
 		member := slices.Contains(membersOf(g), h.Name) || slices.Contains(membersOf(g), h.Replaces)
 		if member && h.Has(specfile.RoleNode) && !slices.Contains(engines, g.Engine) {
 			engines = append(slices.Clip(engines), g.Engine)

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/admin/join"
 	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/admin/security"
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
@@ -126,7 +128,7 @@ func (s *session) failedChecks(ctx context.Context, wait admin.Waiting, ignored 
 	if err != nil {
 		return err
 	}
-	verdict, err := client.Verify(ctx, admin.VerifyRequest{Waiting: wait}, s.ui)
+	verdict, err := inspect.Verify(ctx, client, inspect.VerifyRequest{Waiting: wait}, s.ui)
 	if verdict == nil || err == nil {
 		return err
 	}
@@ -221,12 +223,12 @@ func (r *run) prepareNodeKey(ctx context.Context, h *host) error {
 	if err != nil {
 		return err
 	}
-	request := param.Defaults[admin.KeyMachineRequest]()
+	request := param.Defaults[security.KeyMachineRequest]()
 	request.Nodes = []string{h.Name}
 	if request.Dir, err = os.MkdirTemp(r.secretPath(""), ".key-"); err != nil {
 		return err
 	}
-	_, err = client.KeyMachine(ctx, request, r.ui)
+	_, err = security.KeyMachine(ctx, client, request, r.ui)
 	return errors.Join(err, os.RemoveAll(request.Dir))
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/admin/join"
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/admin/setup"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/admin/speccheck"
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/internal/config/specfile"
@@ -336,9 +337,9 @@ func (r *run) planSpec(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	request := param.Defaults[admin.PlanRequest]()
+	request := param.Defaults[spec.PlanRequest]()
 	request.File = r.path(setup.SpecFile)
-	plan, err := client.Plan(ctx, request, r.ui)
+	plan, err := spec.Plan(ctx, client, request, r.ui)
 	if plan != nil {
 		r.result.addSpec(plan.Changes, plan.Lines, plan.Levels)
 	}
@@ -370,11 +371,11 @@ func (r *run) applySpec(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	request := param.Defaults[admin.ApplyRequest]()
+	request := param.Defaults[spec.ApplyRequest]()
 	request.File, request.Yes, request.Waiting = r.path(setup.SpecFile), r.request.Yes, admin.Waiting{Wait: true, Timeout: r.request.Timeout}
 	request.FleetCreation = r.request.FleetCreation
 	r.ui.Progress("applying " + request.File)
-	applied, err := client.Apply(ctx, request, r.ui)
+	applied, err := spec.Apply(ctx, client, request, r.ui)
 	if err != nil {
 		return err
 	}

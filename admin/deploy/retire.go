@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/ops"
 	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
@@ -137,12 +139,12 @@ func (s *session) removeDead(ctx context.Context, name, successor string, timeou
 	if err != nil {
 		return err
 	}
-	request := param.Defaults[admin.NodeRemoveRequest]()
+	request := param.Defaults[ops.NodeRemoveRequest]()
 	request.Node = name
 	request.ReplaceWith = successor
 	request.Yes = true
 	request.Waiting = admin.Waiting{Wait: true, Timeout: timeout}
-	_, err = client.NodeRemove(ctx, request, s.ui)
+	_, err = ops.NodeRemove(ctx, client, request, s.ui)
 	return err
 }
 
@@ -190,7 +192,7 @@ func (s *session) forgetProxy(ctx context.Context, name string) error {
 		return err
 	}
 	return poll(ctx, sessionTimeout, func() error {
-		_, err := client.ProxyForget(ctx, admin.ProxyForgetRequest{Name: name}, s.ui)
+		_, err := spec.ProxyForget(ctx, client, spec.ProxyForgetRequest{Name: name}, s.ui)
 		return err
 	})
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/admin/security"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/pki"
@@ -52,9 +54,9 @@ func (r *run) useNewKeys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	request := param.Defaults[admin.KeyRotateRequest]()
+	request := param.Defaults[security.KeyRotateRequest]()
 	request.Yes, request.Waiting = true, admin.Waiting{Wait: true, Timeout: r.request.Timeout}
-	if _, err = client.KeyRotate(ctx, request, r.ui); err != nil || !r.managesConsul() {
+	if _, err = security.KeyRotate(ctx, client, request, r.ui); err != nil || !r.managesConsul() {
 		return err
 	}
 	for _, h := range r.all {
@@ -75,7 +77,7 @@ func (r *run) dropOldKeys(ctx context.Context) error {
 	}
 	stamp := time.Now().UTC().Format("20060102T150405")
 	newKey, oldKey := r.KeyFile()+".new-"+stamp, r.KeyFile()+".until-"+stamp
-	if _, err := client.KeyDrop(ctx, admin.KeyFileRequest{File: newKey}, r.ui); err != nil {
+	if _, err := security.KeyDrop(ctx, client, security.KeyFileRequest{File: newKey}, r.ui); err != nil {
 		return err
 	}
 	if err := os.Link(r.KeyFile(), oldKey); err != nil {
@@ -123,7 +125,7 @@ func (r *run) rotatePasswords(ctx context.Context) error {
 	}
 	for _, g := range r.spec.Groups {
 		for _, user := range append([]fleet.UserSpec{{Password: g.Password}}, g.Users...) {
-			request := param.Defaults[admin.CredentialsRotateRequest]()
+			request := param.Defaults[security.CredentialsRotateRequest]()
 			request.Group, request.User, request.Yes, request.Wait = g.Name, user.Name, true, true
 			args := strings.TrimSuffix(g.Name+" --user "+user.Name, " --user ")
 			client.Caller.Args = strings.Fields(args)
@@ -132,20 +134,20 @@ func (r *run) rotatePasswords(ctx context.Context) error {
 			} else if user.Password.File != "" {
 				note("put a new password into %s, and run: redfleet credentials rotate %s --password-file %s",
 					user.Password.File, args, escape.Shell(user.Password.File))
-			} else if _, err := client.CredentialsRotate(ctx, request, r.ui); err != nil {
+			} else if _, err := security.CredentialsRotate(ctx, client, request, r.ui); err != nil {
 				note("redfleet credentials rotate %s failed: %v", args, err)
 			} else {
 				note("within 24 hours, give the applications the password from redfleet credentials show %s; then run: redfleet credentials finish %[1]s", args)
 			}
 		}
-		if request := param.Defaults[admin.TLSNewIssuerRequest](); g.TLS == fleet.TLSOn {
+		if request := param.Defaults[security.TLSNewIssuerRequest](); g.TLS == fleet.TLSOn {
 			request.Group, request.Yes, client.Caller.Args = g.Name, r.request.Yes, []string{g.Name}
-			if _, err := client.TLSNewIssuer(ctx, request, r.ui); err != nil {
+			if _, err := security.TLSNewIssuer(ctx, client, request, r.ui); err != nil {
 				note("redfleet tls new-issuer %s failed: %v", g.Name, err)
 			}
 		}
 	}
-	for _, g := range admin.UnlistedGroups(r.state, r.spec) {
+	for _, g := range spec.UnlistedGroups(r.state, r.spec) {
 		note("group %s is not in the spec file, so its passwords were not replaced; see redfleet credentials rotate", g.Name)
 	}
 	note("replace these yourself: people's Consul tokens, the fleet CA (redfleet tls use-ca), and the coordinators' backup and webhook credentials")

@@ -17,7 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/jsonschema-go/jsonschema"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/coordinator/api"
@@ -160,7 +160,7 @@ func TestAPIOfALab(t *testing.T) {
 		t.Errorf("the plan is %q, and the log has:\n%s", id, text)
 	}
 	l.command("audit").want(t, exitGood, "main: config.timeout: not set → 300", "")
-	if events := decoded[admin.EventList](t, l.command("events", "-o", "json").stdout).Events; slices.ContainsFunc(events, func(e admin.Event) bool { return e.Audit != nil }) {
+	if events := decoded[inspect.EventList](t, l.command("events", "-o", "json").stdout).Events; slices.ContainsFunc(events, func(e inspect.Event) bool { return e.Audit != nil }) {
 		t.Error("redfleet events shows the audit log")
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/ops"
 	machine "github.com/redfleet/redfleet/agent/drill"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/drill"
@@ -153,7 +153,7 @@ func TestClusterChoicesLong(t *testing.T) {
 
 	n.off(s[1].Servers[1])
 	n.offers("--give-up 2")
-	var report admin.RepairResult
+	var report ops.RepairResult
 	if o := n.run("cluster repair main --give-up 2 --yes -o json"); json.Unmarshal([]byte(o.stdout), &report) != nil || o.code != exitGood || len(report.Repaired) == 0 {
 		t.Fatalf("%+v", o)
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/ops"
 	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
@@ -86,7 +86,7 @@ func TestScalingCommandsPrompt(t *testing.T) {
 	if c, g := asked(fleet.OperationScale); !slices.Equal(c.Shards, []int{4}) || g.Shards != 3 {
 		t.Errorf("%+v %+v", c, g)
 	}
-	var doc admin.ScalingResult
+	var doc ops.ScalingResult
 	out := s.run("cluster", "move", "main", "--slots", "4000-4199", "--to", "4", "--by-keys", "--allow-eviction", "--yes", "-o", "json")
 	if c, _ := asked(fleet.OperationReshard); json.Unmarshal([]byte(out.stdout), &doc) != nil || doc.ID == "" || len(doc.Moves) != 2 || len(c.Moves) != 2 || !c.ByKeys ||
 		!c.AllowEviction || len(doc.Warnings) != 1 { // there is no key to check the servers with

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/ops"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
@@ -50,7 +50,7 @@ func TestMaintenanceLong(t *testing.T) {
 	whole("status").want(t, exitGood, "n1 is drained", "")
 	whole("nodes").want(t, exitGood, "ok, drained", "")
 	whole("verify", "--wait").want(t, exitGood, "n1 was drained by ", "")
-	var refused admin.DrainResult
+	var refused ops.DrainResult
 	if o := whole("drain", "n2", "-o", "json"); json.Unmarshal([]byte(o.stdout), &refused) != nil || o.code != exitOther || refused.Done || refused.Operation != "" {
 		t.Errorf("a second node: %+v", o)
 	}

@@ -13,7 +13,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/ha/replay"
@@ -52,9 +52,9 @@ func TestReplayThroughAProxy(t *testing.T) {
 	l.command("failover", "main", "--yes").want(t, exitGood, "", "")
 	var r replay.Replay
 	waittest.NoError(t, waittest.Limit, func() error {
-		var doc admin.EventList
+		var doc inspect.EventList
 		_ = json.Unmarshal([]byte(l.command("events", "main", "-o", "json").stdout), &doc)
-		i := slices.IndexFunc(doc.Events, func(e admin.Event) bool { return e.Kind == fleet.EventFailover })
+		i := slices.IndexFunc(doc.Events, func(e inspect.Event) bool { return e.Kind == fleet.EventFailover })
 		if i < 0 {
 			return errors.New("no event of a failover")
 		}

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
@@ -48,7 +48,7 @@ func runReport(t *testing.T, cmd *exec.Cmd, secrets ...string) reportFiles {
 		t.Fatalf("%v: %s", err, &stderr)
 	}
 	if cmd.Args[2] != "-" {
-		name := filepath.Join(cmd.Dir, decoded[admin.ReportResult](t, string(data)).Archive)
+		name := filepath.Join(cmd.Dir, decoded[inspect.ReportResult](t, string(data)).Archive)
 		if info, err := os.Stat(name); err != nil || info.Mode() != 0o600 {
 			t.Fatalf("the archive is %v (%v)", info, err)
 		}

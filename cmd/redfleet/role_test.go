@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/admin"
-	"github.com/redfleet/redfleet/cmd/redfleet/cli/security"
+	"github.com/redfleet/redfleet/admin/security"
+	securitycmd "github.com/redfleet/redfleet/cmd/redfleet/cli/security"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
@@ -42,7 +42,7 @@ func withGroupRecords(t *testing.T) (*consultest.ACL, *consul.Client) {
 
 func roleIn(t *testing.T, got outcome) string {
 	t.Helper()
-	var doc security.RoleDocument
+	var doc securitycmd.RoleDocument
 	if err := json.Unmarshal([]byte(got.stdout), &doc); err != nil {
 		t.Fatalf("%+v", got)
 	}
@@ -151,7 +151,7 @@ func TestRoleList(t *testing.T) {
 	acl.ExpiringToken(t, "Ann", policy.OfFleet("shop", rbac.Operator).HCL(), time.Hour)
 
 	got, roles := with(management, "role", "list", "-o", "json"), []string{}
-	for _, token := range decoded[admin.RoleList](t, got.stdout).Tokens {
+	for _, token := range decoded[security.RoleList](t, got.stdout).Tokens {
 		hours := max(0, time.Until(token.Expires)).Round(time.Hour).Hours()
 		roles = append(roles, fmt.Sprintf("%.3s %s %v %v", token.Name, token.Fleet, token.Groups, hours))
 	}

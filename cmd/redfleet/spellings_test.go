@@ -9,7 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/security"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/coordinator/api"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -85,7 +86,7 @@ func TestUserList(t *testing.T) {
 	rec.Spec.Groups[0].Users = []fleet.UserSpec{{Name: "app", Commands: []string{"+get"}, Keys: []string{"~a:*"}}}
 	s.put(s.keys.Spec(), rec)
 	s.run("user", "list", "main").want(t, exitGood, "app   password  ~a:* +get", "")
-	if list := decoded[admin.UserList](t, s.run("user", "list", "-o", "json").stdout); len(list.Users) != 1 || list.Users[0].Group != "main" {
+	if list := decoded[security.UserList](t, s.run("user", "list", "-o", "json").stdout); len(list.Users) != 1 || list.Users[0].Group != "main" {
 		t.Errorf("%+v", list)
 	}
 }
@@ -111,14 +112,14 @@ func TestEveryCommandHasTheUsualFlags(t *testing.T) {
 
 func TestJSONOfFormerlyTextOnlyCommands(t *testing.T) {
 	t.Parallel()
-	s, spec := newSite(t), file(t, "spec.toml", shopSpec)
-	if r := decoded[admin.SpecCheck](t, redfleet(t, "spec", "check", spec, "-o", "json").stdout); !r.Valid || r.Groups != 1 {
+	s, path := newSite(t), file(t, "spec.toml", shopSpec)
+	if r := decoded[spec.SpecCheck](t, redfleet(t, "spec", "check", path, "-o", "json").stdout); !r.Valid || r.Groups != 1 {
 		t.Errorf("spec check: %+v", r)
 	}
-	if r := decoded[admin.ApplyResult](t, s.run("apply", spec, "-o", "json").stdout); !r.Changed || len(r.Lines) == 0 {
+	if r := decoded[spec.ApplyResult](t, s.run("apply", path, "-o", "json").stdout); !r.Changed || len(r.Lines) == 0 {
 		t.Errorf("apply: %+v", r)
 	}
-	if r := decoded[admin.ForgottenProxy](t, s.run("proxy", "forget", "app1", "-o", "json").stdout); r.Removed || r.Proxy != "app1" {
+	if r := decoded[spec.ForgottenProxy](t, s.run("proxy", "forget", "app1", "-o", "json").stdout); r.Removed || r.Proxy != "app1" {
 		t.Errorf("proxy forget: %+v", r)
 	}
 	if r := decoded[map[string]string](t, s.run("group", "policy", "main", "-o", "json").stdout); !strings.Contains(r["rules"], "key_prefix") {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -27,7 +27,7 @@ func rolloutFlags() fleet.Rollout {
 
 // applyEdit models `redfleet spec show`, an edit of group main, and `redfleet apply`.
 func (w *World) applyEdit(edit func(*fleet.GroupSpec)) command {
-	return func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
+	return func(now fleet.State, create spec.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 		if now.Spec == nil || now.Groups["main"].Phase != fleet.PhaseServing && !w.schedule.Overlap.includes(adoptAction) {
 			return nil, nil, errors.New("group main does not serve")
 		}
@@ -44,12 +44,12 @@ func (w *World) applyEdit(edit func(*fleet.GroupSpec)) command {
 	}
 }
 
-func (w *World) applySpec(now fleet.State, next fleet.Spec, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
+func (w *World) applySpec(now fleet.State, next fleet.Spec, create spec.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 	if wrong := operation.NewlyWrong(now.Spec.Spec, next); wrong != "" {
 		return nil, nil, errors.New(wrong)
 	}
 	asked := specdiff.Asked{Rollout: rolloutFlags()}
-	planner := admin.Planner{Validator: validateDirectives, Key: func() (secret.Key, error) { return w.key, nil },
+	planner := spec.Planner{Validator: validateDirectives, Key: func() (secret.Key, error) { return w.key, nil },
 		Files: func(string) ([]byte, error) { return []byte(manualPassword), nil }, // only an adopted group has a password file
 		Usual: func(context.Context, string) (map[string]string, error) { return map[string]string{}, nil }}
 	p, err := planner.Plan(w.checker.ctx, next, now, asked)
@@ -60,7 +60,7 @@ func (w *World) applySpec(now fleet.State, next fleet.Spec, create admin.NewRequ
 	if err == nil && !changed {
 		err = errUnchanged
 	}
-	return withPreviousSpec(now, rec, admin.Operations(p, asked, create)...), &rec, err
+	return withPreviousSpec(now, rec, spec.Operations(p, asked, create)...), &rec, err
 }
 
 // withPreviousSpec records the previous spec in each operation, for use by an abort.

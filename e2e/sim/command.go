@@ -7,7 +7,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
@@ -19,10 +19,10 @@ import (
 type requestFunc func(now fleet.State, id string) (fleet.Operation, *fleet.SpecRecord, error)
 
 // command is like [requestFunc] but may request several operations, as apply does.
-type command func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error)
+type command func(now fleet.State, create spec.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error)
 
 func (f requestFunc) command() command {
-	return func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
+	return func(now fleet.State, create spec.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 		op, spec, err := f(now, create("", nil).ID)
 		return []fleet.Operation{op}, spec, err
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/coordinator"
 	"github.com/redfleet/redfleet/coordinator/operation"
@@ -51,7 +51,7 @@ func (w *World) rollOut() command {
 
 // drainCommand is `redfleet drain` or `redfleet undrain`.
 func drainCommand(kind fleet.OperationKind, node string) command {
-	return func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
+	return func(now fleet.State, create spec.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 		op := create(kind, nil)
 		op.Node, op.Within = node, fleet.Duration(5*time.Minute)
 		if kind == fleet.OperationUndrain {

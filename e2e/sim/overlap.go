@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -131,7 +131,7 @@ func (o *overlap) prepare(ctx context.Context, actions ...action) bool {
 // running is created paused.
 func (o *overlap) begin(ctx context.Context, a action) *submission {
 	ask, pausedAtOnce := a.ask(o.World), false
-	s := o.submit(&submission{command: func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
+	s := o.submit(&submission{command: func(now fleet.State, create spec.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 		requests, spec, err := ask(now, create)
 		if last := len(requests) - 1; last >= 0 && o.cell.State == Paused && (brief(requests[last]) || a.name == rotateKeyAction || a.createsGroup) {
 			requests[last].Paused, pausedAtOnce = operatorName, true

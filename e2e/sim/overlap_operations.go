@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/removal"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
@@ -125,7 +126,7 @@ func raise(directive string) func(*World) command {
 
 // requestOnly returns a command that leaves the spec unchanged.
 func requestOnly(kind fleet.OperationKind, fill func(fleet.State, *fleet.Operation) error) command {
-	return func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
+	return func(now fleet.State, create spec.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 		if _, known := now.Spec.Spec.Group("main"); !known {
 			return nil, nil, errors.New("the spec has no group main")
 		}
@@ -197,11 +198,11 @@ func replaceDeadNode(w *World) command {
 
 // replaceCommand is `redfleet node remove --failover --replace-with`.
 func (w *World) replaceCommand(node, with string) command {
-	return func(now fleet.State, create admin.NewRequest) (requests []fleet.Operation, _ *fleet.SpecRecord, _ error) {
+	return func(now fleet.State, create spec.NewRequest) (requests []fleet.Operation, _ *fleet.SpecRecord, _ error) {
 		if g, _ := now.Spec.Spec.Group("main"); w.schedule.Cluster == 0 && slices.Contains(g.Nodes, with) && !slices.Contains(g.Nodes, node) {
 			return nil, nil, errUnchanged
 		}
-		if err := admin.Queued(now); err != nil {
+		if err := spec.Queued(now); err != nil {
 			return nil, nil, err
 		}
 		if w.schedule.Cluster > 0 {
@@ -210,7 +211,7 @@ func (w *World) replaceCommand(node, with string) command {
 			})(now, create)
 		}
 		p := replace.Replace(now, node, with)
-		if err := errors.Join(refusal(p.Refused), admin.Reshaping(now, p)); err != nil {
+		if err := errors.Join(refusal(p.Refused), spec.Reshaping(now, p)); err != nil {
 			return nil, nil, err
 		}
 		for _, group := range p.Moves {
@@ -240,7 +241,7 @@ func scaleBy(shards int) func(*World) command {
 
 // scaleCommand models `redfleet cluster scale`, throttled to prolong the migration.
 func scaleCommand(edit func(*fleet.GroupSpec)) command {
-	return func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
+	return func(now fleet.State, create spec.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 		rec := *now.Spec
 		if rec.Spec.Groups = slices.Clone(rec.Spec.Groups); len(rec.Spec.Groups) == 0 {
 			return nil, nil, errors.New("the spec has no group main")
@@ -303,7 +304,7 @@ func toggleTLS(w *World) command {
 }
 
 func removeGroup(*World) command {
-	return func(now fleet.State, create admin.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
+	return func(now fleet.State, create spec.NewRequest) ([]fleet.Operation, *fleet.SpecRecord, error) {
 		rec := removal.WithoutGroup(*now.Spec, "main")
 		return withPreviousSpec(now, rec, create(fleet.OperationRemove, []string{"main"})), &rec, refusal(removal.RemoveGroup(now, "main").Refused)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/admin/security"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/kubernetes/api/v1alpha1"
 )
@@ -78,8 +79,8 @@ func (p *pass) publishClientCertificate(ctx context.Context, suppliedCA []byte) 
 		p.isOpen(func(op fleet.Operation) bool { return op.Phase != fleet.OperationGrace && !op.Halted }) {
 		return nil
 	}
-	trusted, listErr := p.admin(nil).TLSList(ctx, admin.TLSListRequest{Group: p.g.Name}, admin.Unattended{})
-	ca, caErr := admin.ReadAuthority(ctx, p.fleet.target.Client, p.g.Name)
+	trusted, listErr := security.TLSList(ctx, p.admin(nil), security.TLSListRequest{Group: p.g.Name}, admin.Unattended{})
+	ca, caErr := security.ReadAuthority(ctx, p.fleet.target.Client, p.g.Name)
 	want, found := &corev1.Secret{ObjectMeta: p.g.meta(p.g.clientSecret(), ""), Type: corev1.SecretTypeTLS}, corev1.Secret{}
 	err := p.secrets.get(ctx, client.ObjectKeyFromObject(want), &found)
 	if err == nil && !belongsTo(&found, p.g.Name) {
@@ -102,13 +103,13 @@ func (p *pass) publishClientCertificate(ctx context.Context, suppliedCA []byte) 
 }
 
 func (p *pass) issueCertificate(ctx context.Context) (cert, key []byte, err error) {
-	r := param.Defaults[admin.TLSIssueRequest]()
+	r := param.Defaults[security.TLSIssueRequest]()
 	if r.Out, err = os.MkdirTemp("", "certificate-"); err != nil {
 		return nil, nil, err
 	}
 	defer func() { _ = os.RemoveAll(r.Out) }()
 	r.Group, r.Name = p.g.Name, "applications"
-	if _, err := p.admin(nil).TLSIssue(ctx, r, admin.Unattended{}); err != nil {
+	if _, err := security.TLSIssue(ctx, p.admin(nil), r, admin.Unattended{}); err != nil {
 		return nil, nil, err
 	}
 	p.started("IssueCertificate", "the issuing of a client certificate")

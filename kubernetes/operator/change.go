@@ -17,6 +17,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/agent/directives"
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -116,11 +117,11 @@ func (p *pass) admin(passwords map[string]string) *admin.Client {
 
 // apply applies the spec once for each version, and reports whether the fleet has it.
 func (p *pass) apply(ctx context.Context) (bool, error) {
-	spec, err := p.g.fleetSpec(p.members)
+	wanted, err := p.g.fleetSpec(p.members)
 	if err != nil {
 		return false, err
 	}
-	f, attempt := p.fleet, hash(p.g.UID, p.g.Generation, spec, p.passwords)
+	f, attempt := p.fleet, hash(p.g.UID, p.g.Generation, wanted, p.passwords)
 	if f.attempt == attempt && f.failure == nil && !p.removed() {
 		return true, nil
 	}
@@ -139,12 +140,12 @@ func (p *pass) apply(ctx context.Context) (bool, error) {
 	if p.serving() { // only a rotation can change a password that is in use
 		maps.Copy(passwords, p.current)
 	}
-	r := param.Defaults[admin.ApplyRequest]()
-	r.Source, r.Yes = admin.Source{File: specName, Spec: &spec}, true
+	r := param.Defaults[spec.ApplyRequest]()
+	r.Source, r.Yes = spec.Source{File: specName, Spec: &wanted}, true
 	p.configureRollout(ctx, &r.RolloutOptions)
 	var warnings applyWarnings
-	result, err := p.admin(passwords).Apply(ctx, r, &warnings)
-	err = classifyRefusal(p.state, spec.WithDefaults().Groups[0], err)
+	result, err := spec.Apply(ctx, p.admin(passwords), r, &warnings)
+	err = classifyRefusal(p.state, wanted.WithDefaults().Groups[0], err)
 	f.attempt, f.failure, f.retryAt = attempt, err, time.Now().Add(retryDelay)
 	if err == nil {
 		f.warnings = warnings.ofSpec

@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -90,7 +91,7 @@ func (p *pass) forgetProxies(ctx context.Context) error {
 		if r.Alive || !apierrors.IsNotFound(p.cached.Get(ctx, client.ObjectKey{Namespace: p.g.Namespace, Name: name}, &corev1.Pod{})) {
 			continue
 		}
-		if _, err := p.admin(nil).ProxyForget(ctx, admin.ProxyForgetRequest{Name: name}, admin.Unattended{}); err != nil {
+		if _, err := spec.ProxyForget(ctx, p.admin(nil), spec.ProxyForgetRequest{Name: name}, admin.Unattended{}); err != nil {
 			return err
 		}
 	}

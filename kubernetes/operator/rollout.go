@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/ops"
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -24,10 +25,10 @@ func (p *pass) startRollout(ctx context.Context, outdated bool) error {
 		p.g.Status.Revision, p.fleet.revision = p.g.revision(), p.g.revision()
 		return nil
 	}
-	r := param.Defaults[admin.RestartRequest]()
+	r := param.Defaults[ops.RestartRequest]()
 	r.Groups, r.Yes = []string{p.g.Name}, true
 	p.configureRollout(ctx, &r.RolloutOptions)
-	if _, err := p.admin(nil).Restart(ctx, r, admin.Unattended{}); err != nil {
+	if _, err := ops.Restart(ctx, p.admin(nil), r, admin.Unattended{}); err != nil {
 		return err
 	}
 	p.g.Status.Revision, p.fleet.revision = p.g.revision(), p.g.revision()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/admin/security"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
@@ -115,7 +116,7 @@ func (p *pass) readPasswords(ctx context.Context) (map[string]string, error) {
 func (p *pass) currentPasswords(ctx context.Context) map[string]string {
 	passwords := map[string]string{}
 	for user := range p.g.passwordSecrets() {
-		if password, _, err := p.admin(nil).Begin("apply", admin.Unattended{}).Password(ctx, p.g.Name, user); err == nil {
+		if password, _, err := security.Password(ctx, p.admin(nil).Begin("apply", admin.Unattended{}), p.g.Name, user); err == nil {
 			passwords[passwordPath(user)] = password.Reveal()
 		}
 	}
@@ -133,13 +134,13 @@ func (p *pass) rotatePasswords(ctx context.Context) error {
 			p.background = append(p.background, "waiting for the previous rotation of a password to finish")
 			continue
 		}
-		r := param.Defaults[admin.CredentialsRotateRequest]()
+		r := param.Defaults[security.CredentialsRotateRequest]()
 		r.Group = p.g.Name
 		r.User = user
 		r.Grace = duration(p.g.Spec.PasswordGrace)
 		r.PasswordFile = path
 		r.Yes = true
-		if _, err := p.admin(p.passwords).CredentialsRotate(ctx, r, admin.Unattended{}); err != nil {
+		if _, err := security.CredentialsRotate(ctx, p.admin(p.passwords), r, admin.Unattended{}); err != nil {
 			return err
 		}
 		p.started("RotatePassword", "the rotation of a password")

@@ -1,5 +1,5 @@
 // Package cli assembles the command line. Each group of --help is a subpackage, which holds only flags, help texts and
-// rendering; what a command does is in package admin.
+// rendering; what a command does is in the package of the same name below admin.
 package cli
 
 import (

@@ -24,7 +24,7 @@ var checkSections = map[string]string{
 func TestReferenceChecks(t *testing.T) {
 	blocks := map[string]string{"preflight": preflightTable(t)}
 	header := doctest.Header("Check", "Passes when", "If it fails")
-	for _, file := range parse(t, "coordinator/assess/*.go", "internal/ha/fleetstatus/*.go", "internal/ha/topology/*/*.go", "admin/tls.go") {
+	for _, file := range parse(t, "coordinator/assess/*.go", "internal/ha/fleetstatus/*.go", "internal/ha/topology/*/*.go", "admin/security/tls.go") {
 		section := cmp.Or(checkSections[file.path], "optional")
 		for _, c := range constants(file.syntax) {
 			if checkConstant.MatchString(c.name) {

@@ -22,7 +22,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
@@ -160,7 +160,7 @@ func (s *site) submit(t *testing.T, line string, env ...string) {
 	t.Helper()
 	if strings.Contains(line, "node remove") {
 		s.waitState(t, func(state fleet.State) (bool, string) {
-			err := admin.Queued(state)
+			err := spec.Queued(state)
 			return err == nil, fmt.Sprint(err)
 		})
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/data"
 	"github.com/redfleet/redfleet/internal/data/restore"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
@@ -50,7 +50,7 @@ func TestRestoreMatchLong(t *testing.T) {
 	client.Del(ctx, "redfleet:copy:unfinished")
 	countDifferences(t, before, r.contents("three"))
 
-	var doc admin.RestoreResult
+	var doc data.RestoreResult
 	r.JSON(&doc, command("--match", "sessions:*")...)
 	if doc.Match.Missing.Keys != 299 || *doc.Result.Matched != (restore.Matched{Restored: 299, Kept: 1}) {
 		t.Errorf("%+v, %+v", doc.Match, doc.Result.Matched)

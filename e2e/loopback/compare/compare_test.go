@@ -15,6 +15,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/e2e/harness/writetest"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/config/specfile"
@@ -64,7 +65,7 @@ func (r rig) hide(master fleet.Addr, key string) {
 }
 
 // compare runs the command, and checks its exit code.
-func (r rig) compare(code int, args ...string) (c admin.Comparison, stderr string) {
+func (r rig) compare(code int, args ...string) (c inspect.Comparison, stderr string) {
 	r.t.Helper()
 	got := r.Try(append([]string{"compare", "main", "-o", "json"}, args...)...)
 	if got.Code != code || json.Unmarshal([]byte(got.Stdout), &c) != nil {

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/connect"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
@@ -81,7 +82,7 @@ func TestCLIWithTLSLong(t *testing.T) {
 	}
 	l.checkRunningClient()
 
-	var conn admin.Connection
+	var conn connect.Connection
 	if l.JSON(&conn, "url"); !strings.HasPrefix(conn.URL, "rediss://") || strings.TrimSpace(conn.CA) != l.Run("tls", "ca") {
 		t.Errorf("url: %+v", conn)
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -36,13 +36,13 @@ func TestFlushEventLong(t *testing.T) {
 func awaitPolls() { time.Sleep(3 * time.Second) }
 
 // flushEvents waits for at least n events of flushes, and returns all.
-func (l *lab) flushEvents(n int) (events []admin.Event) {
+func (l *lab) flushEvents(n int) (events []inspect.Event) {
 	l.t.Helper()
 	waittest.NoError(l.t, waitLimit, func() error {
 		time.Sleep(250 * time.Millisecond)
-		var list admin.EventList
+		var list inspect.EventList
 		l.JSON(&list, "events", "main")
-		events = slices.DeleteFunc(list.Events, func(e admin.Event) bool { return e.Code != fleet.CodeFlushed })
+		events = slices.DeleteFunc(list.Events, func(e inspect.Event) bool { return e.Code != fleet.CodeFlushed })
 		return fleettest.Expect(len(events) >= n, "the events of flushes are %v, want %d", events, n)
 	})
 	return events

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
 	"github.com/redfleet/redfleet/internal/ha/stats"
@@ -104,7 +104,7 @@ func TestChartsLong(t *testing.T) {
 }
 
 func (s *site) history() *stats.History {
-	return document[admin.Top](s, "top", "main").Groups[0].History
+	return document[inspect.Top](s, "top", "main").Groups[0].History
 }
 
 // keepsHistory checks that the loss of the master's node leaves its part of the history in place.

@@ -15,6 +15,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
@@ -128,9 +129,9 @@ func TestDefaultTimeoutOutlastsASync(t *testing.T) {
 	l.do(replica.Addr, "REPLICAOF", master.Host, master.Port)
 	l.shows("loading a full sync", "status")
 	l.Fails("loading a full sync", "verify", "--wait", "--timeout", "10s")
-	client := admin.Client{Target: admin.Fleet{Name: spec.Fleet.Name, Client: r.Client, KeyFile: r.KeyFile()}}
-	request := admin.VerifyRequest{Waiting: admin.Waiting{Wait: true, Timeout: 30 * time.Second}}
-	_, err := client.Verify(t.Context(), request, admin.Unattended{})
+	client := &admin.Client{Target: admin.Fleet{Name: spec.Fleet.Name, Client: r.Client, KeyFile: r.KeyFile()}}
+	request := inspect.VerifyRequest{Waiting: admin.Waiting{Wait: true, Timeout: 30 * time.Second}}
+	_, err := inspect.Verify(t.Context(), client, request, admin.Unattended{})
 	errtest.Must(t, err)
 }
 

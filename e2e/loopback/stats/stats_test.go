@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/metrics"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
@@ -91,7 +91,7 @@ func TestStatsLong(t *testing.T) {
 
 func (s *site) top(group string, flags ...string) stats.Group {
 	s.t.Helper()
-	var top admin.Top
+	var top inspect.Top
 	s.JSON(&top, append([]string{"top", group}, flags...)...)
 	return top.Groups[0]
 }
@@ -177,7 +177,7 @@ func (s *site) checkClients() {
 		}
 		defer cancel()
 		waittest.NoError(s.t, time.Minute, func() error {
-			var list admin.ClientList
+			var list inspect.ClientList
 			s.JSON(&list, "clients", group, "--api", s.api)
 			c := list.Clients
 			return fleettest.Expect(len(c) == 2 && c[0].Proxy+c[1].Proxy == "p1" && c[0].Connections+c[1].Connections == 2 && c[1].Commands > 0 &&
@@ -219,7 +219,7 @@ func (s *site) checkWatch() {
 	errtest.Must(s.t, cmd.Start())
 	lines := bufio.NewScanner(out)
 	for range 2 {
-		var top admin.Top
+		var top inspect.Top
 		if lines.Scan(); json.Unmarshal(lines.Bytes(), &top) != nil || len(top.Groups) != 2 {
 			s.t.Errorf("an update: %s", lines.Text())
 		}

@@ -1,4 +1,4 @@
-// Package cmdutil turns the methods of admin.Client into commands and API handlers, and holds the flags, prompts and
+// Package cmdutil turns the functions of admin's packages into commands and API handlers, and holds the flags, prompts and
 // output formats that all commands share.
 package cmdutil
 
@@ -62,8 +62,8 @@ type invocation struct {
 	render  func(*Terminal, any) error
 }
 
-// Method is a method of admin.Client.
-type Method[Request, Result any] = func(*admin.Client, context.Context, Request, admin.UI) (*Result, error)
+// Func is the function of a command, from one of the packages below admin.
+type Func[Request, Result any] = func(context.Context, *admin.Client, Request, admin.UI) (*Result, error)
 
 // Table adapts a function of package view for Define.
 func Table[Result any](table func(io.Writer, Result, view.Style) error) func(*Terminal, *Result) error {
@@ -73,9 +73,9 @@ func Table[Result any](table func(io.Writer, Result, view.Style) error) func(*Te
 // Nothing is the renderer of a command whose previews and progress say everything.
 func Nothing[Result any](*Terminal, *Result) error { return nil }
 
-// Define completes cmd, which has the help texts, so that it calls method. The arguments and flags come from the tags of
+// Define completes cmd, which has the help texts, so that it calls do. The arguments and flags come from the tags of
 // the request. render prints a result as text. If rbac.Commands lists the command, the API offers it too.
-func Define[Request, Result any](app *App, method Method[Request, Result],
+func Define[Request, Result any](app *App, do Func[Request, Result],
 	render func(*Terminal, *Result) error, o Options, cmd *cobra.Command) *cobra.Command {
 	if o.Documents == nil {
 		o.Documents = []any{*new(Result)}
@@ -85,7 +85,7 @@ func Define[Request, Result any](app *App, method Method[Request, Result],
 		call := &invocation{flags: flags, params: param.Bind(flags, request), request: request}
 		call.format.define(flags, o.SVGUnless != "")
 		call.run = func(ctx context.Context, client *admin.Client, ui admin.UI) (result any, _ error) {
-			found, err := method(client, ctx, *request, ui)
+			found, err := do(ctx, client, *request, ui)
 			if found != nil {
 				result = found
 			}

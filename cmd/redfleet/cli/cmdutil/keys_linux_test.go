@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
@@ -32,7 +33,7 @@ func TestQEndsAWatch(t *testing.T) {
 	t.Parallel()
 	keyboard, terminal := openTerminal(t)
 	before, _ := unix.IoctlGetTermios(int(terminal.Fd()), getTermios)
-	watch := func(_ *admin.Client, ctx context.Context, _ admin.TopRequest, _ admin.UI) (*admin.Top, error) {
+	watch := func(ctx context.Context, _ *admin.Client, _ inspect.TopRequest, _ admin.UI) (*inspect.Top, error) {
 		_, err := keyboard.WriteString("xq") // without Enter
 		<-ctx.Done()
 		return nil, err

@@ -19,6 +19,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/coordinator/api"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/config/specfile"
@@ -228,7 +229,7 @@ func (u *upload) printSkipped(w io.Writer) {
 }
 
 // revertedSpec fetches the spec that `spec revert` will apply. If that fails it is empty, and the revert itself reports why.
-func revertedSpec(cmd *cobra.Command, client *api.Client, number string) (spec fleet.Spec) {
+func revertedSpec(cmd *cobra.Command, client *api.Client, number string) (reverted fleet.Spec) {
 	fetch := func(name string, into any, values map[string][]string) {
 		var out bytes.Buffer
 		v, _ := rbac.Named(name)
@@ -237,10 +238,10 @@ func revertedSpec(cmd *cobra.Command, client *api.Client, number string) (spec f
 		_ = json.Unmarshal(out.Bytes(), into)
 	}
 	if number == "" {
-		var last admin.SpecDiff
+		var last spec.SpecDiff
 		fetch("spec diff", &last, map[string][]string{})
 		number = strconv.Itoa(last.From)
 	}
-	fetch("spec show", &spec, map[string][]string{"revision": {number}})
-	return spec
+	fetch("spec show", &reverted, map[string][]string{"revision": {number}})
+	return reverted
 }

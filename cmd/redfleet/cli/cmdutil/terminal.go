@@ -15,6 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/data"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/internal/escape/terminal"
 	"github.com/redfleet/redfleet/internal/sys/textfile"
@@ -107,14 +109,14 @@ func (t *Terminal) Show(preview admin.Preview) error {
 			fmt.Fprint(terminal.Raw(t.Out), "\x1b[H\x1b[2J") // clear the screen
 		}
 		return t.render(t, p.Result)
-	case admin.AdoptResult:
+	case data.AdoptResult:
 		if t.Format.JSON() && !t.printed {
 			t.printed = true
 			return WriteJSON(t.Out, p)
 		}
-	case admin.NewEvents:
+	case inspect.NewEvents:
 		if !t.Format.JSON() {
-			return t.render(t, &admin.EventList{Events: p})
+			return t.render(t, &inspect.EventList{Events: p})
 		}
 		for _, e := range p {
 			if err := json.NewEncoder(t.Out).Encode(e); err != nil {

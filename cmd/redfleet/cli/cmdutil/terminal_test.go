@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/data"
 	"github.com/redfleet/redfleet/coordinator/adopt"
 )
 
@@ -15,7 +15,7 @@ import (
 // even if it kills the wait.
 func TestAdoptPrintsItsDocumentOnceBeforeWaiting(t *testing.T) {
 	var out strings.Builder
-	term, result := &Terminal{Out: &out, Format: "json"}, admin.AdoptResult{Finding: &adopt.Finding{Group: "main"}}
+	term, result := &Terminal{Out: &out, Format: "json"}, data.AdoptResult{Finding: &adopt.Finding{Group: "main"}}
 	var doc adopt.Finding
 	if err := errors.Join(term.Show(result), json.Unmarshal([]byte(out.String()), &doc)); err != nil || doc.Group != "main" {
 		t.Fatalf("before the wait: %q, %v", &out, err)

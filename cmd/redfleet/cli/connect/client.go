@@ -13,11 +13,12 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/connect"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 )
 
 // execClient replaces this process with the engine's client. It returns only on failure.
-func execClient(l admin.Login, extra []string) error {
+func execClient(l connect.Login, extra []string) error {
 	program, err := findClient(l.Engine)
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/connect"
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 )
@@ -17,7 +17,7 @@ func Commands(app *cmdutil.App) []*cobra.Command { return []*cobra.Command{newCL
 
 func newCLI() *cobra.Command {
 	var conn cmdutil.Connection
-	var request admin.LoginRequest
+	var request connect.LoginRequest
 	cmd := &cobra.Command{
 		Use:   "cli [GROUP] [-- ARGS]",
 		Short: "Open redis-cli or valkey-cli at a group's master, logged in",
@@ -44,7 +44,7 @@ name given with --user is visible in the process list.`,
 				request.Group, args = args[0], args[1:]
 			}
 			conn.Begin("cli", nil)
-			login, err := conn.Session().Login(cmd.Context(), request)
+			login, err := connect.FindLogin(cmd.Context(), conn.Session(), request)
 			if err != nil {
 				return err
 			}
@@ -58,7 +58,7 @@ name given with --user is visible in the process list.`,
 }
 
 func newURL(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).URL, printURL, cmdutil.Options{Key: true}, &cobra.Command{
+	return cmdutil.Define(app, connect.URL, printURL, cmdutil.Options{Key: true}, &cobra.Command{
 		Use:   "url [GROUP]",
 		Short: "Print a connection URL for applications",
 		Long: `Prints a redis:// or rediss:// URL on stdout. GROUP is optional if the fleet has only one. This command is read-only.
@@ -85,11 +85,11 @@ the CA.`,
 	})
 }
 
-func printURL(t *cmdutil.Terminal, c *admin.Connection) error {
+func printURL(t *cmdutil.Terminal, c *connect.Connection) error {
 	for _, text := range c.Warnings {
 		t.Progress("warning: " + text)
 	}
-	e := c.Endpoints[slices.IndexFunc(c.Endpoints, func(e admin.Endpoint) bool { return e.Via == c.Via })]
+	e := c.Endpoints[slices.IndexFunc(c.Endpoints, func(e connect.Endpoint) bool { return e.Via == c.Via })]
 	if len(c.Warnings) == 0 && cmdutil.IsTerminal(t.Out) {
 		t.Progress(e.Note)
 	}

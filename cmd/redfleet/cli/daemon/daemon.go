@@ -16,7 +16,7 @@ import (
 	"github.com/sirupsen/logrus"
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/security"
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/container"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
@@ -236,7 +236,7 @@ func httpsConfig(ctx context.Context, cfg specfile.CoordinatorConfig, client *co
 	return pki.WebConfig(func(ctx context.Context) (pki.Signer, error) {
 		ctx, cancel := context.WithTimeout(ctx, authorityTimeout)
 		defer cancel()
-		record, err := admin.ReadAuthority(ctx, client, cfg.Fleet)
+		record, err := security.ReadAuthority(ctx, client, cfg.Fleet)
 		if err != nil {
 			return nil, err
 		}

@@ -164,7 +164,7 @@ func forcedPlan(o boot.Override, rule string) string {
 // authorize requires the role admin. It returns no client if Consul is unreachable, which is likely when most nodes are
 // down; access to the agent's key and state is then the only check.
 func (f *forcedStart) authorize(ctx context.Context, name string) (*consul.Client, error) {
-	client, err := f.conn.Session().Consul()
+	client, err := f.conn.Session().OpenConsul()
 	if err != nil {
 		return nil, err
 	}

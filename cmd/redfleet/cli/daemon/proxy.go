@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/security"
 	"github.com/redfleet/redfleet/internal/config/specfile"
@@ -164,7 +165,7 @@ func checkProxyReady(ctx context.Context, cfg specfile.ProxyConfig) error {
 }
 
 func newProxyForget(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).ProxyForget, printForgotten, cmdutil.Options{TextInAPI: true}, &cobra.Command{
+	return cmdutil.Define(app, spec.ProxyForget, printForgotten, cmdutil.Options{TextInAPI: true}, &cobra.Command{
 		Use:   "forget NAME",
 		Short: "Remove a decommissioned proxy from status and verify",
 		Long: `A stopped or offline proxy appears in status and verify until you forget it. This command deletes its report from Consul
@@ -176,7 +177,7 @@ Exit codes: 0 removed, or not found · 1 refused · 5 the proxy has just reporte
 	})
 }
 
-func printForgotten(t *cmdutil.Terminal, r *admin.ForgottenProxy) error {
+func printForgotten(t *cmdutil.Terminal, r *spec.ForgottenProxy) error {
 	if r.Removed {
 		return t.Printf("removed the report of proxy %s\n", r.Proxy)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/param"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
@@ -106,14 +107,14 @@ func applySpec(ctx context.Context, cfg specfile.CoordinatorConfig, file string,
 		return err
 	}
 	defer client.Close()
-	fleet := admin.Client{
+	fleet := &admin.Client{
 		Target: admin.Fleet{Name: cfg.Fleet, Client: client, KeyFile: cfg.KeyFile},
 		Caller: admin.Caller{Name: cfg.Name, Via: "redfleet run", Args: []string{file}},
 		// The proxies start with the coordinator, so none may have registered yet.
 		StartsProxies: true,
 	}
-	request := param.Defaults[admin.ApplyRequest]()
+	request := param.Defaults[spec.ApplyRequest]()
 	request.File, request.Yes = file, true
-	_, err = fleet.Apply(ctx, request, &cmdutil.Terminal{In: http.NoBody, Out: out, Err: out})
+	_, err = spec.Apply(ctx, fleet, request, &cmdutil.Terminal{In: http.NoBody, Out: out, Err: out})
 	return err
 }

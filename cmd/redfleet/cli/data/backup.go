@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/data"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/internal/data/backup"
@@ -63,8 +64,8 @@ func (f *backupFlags) sendFlags(cmd *cobra.Command) {
 
 func (f *backupFlags) run(cmd *cobra.Command, group string) error {
 	began := time.Now()
-	r := admin.BackupRequest{Group: group, To: f.to, Rate: given(cmd, "rate", &f.rate), Spool: f.spool, Environment: storeEnvironment()}
-	result, err := f.conn.Client([]string{group}).Backup(cmd.Context(), r, f.terminal(cmd))
+	r := data.BackupRequest{Group: group, To: f.to, Rate: given(cmd, "rate", &f.rate), Spool: f.spool, Environment: storeEnvironment()}
+	result, err := data.Backup(cmd.Context(), f.conn.Client([]string{group}), r, f.terminal(cmd))
 	if err != nil {
 		return err
 	}

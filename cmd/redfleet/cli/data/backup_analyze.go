@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/data"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -17,7 +18,7 @@ import (
 
 func newBackupAnalyze() *cobra.Command {
 	var f locationFlags
-	var r admin.BackupAnalyzeRequest
+	var r data.BackupAnalyzeRequest
 	cmd := &cobra.Command{
 		Use:   "analyze [GROUP]",
 		Short: "Show which keys use the memory, and what changed, from backups or an RDB file",
@@ -48,7 +49,7 @@ file, which needs neither GROUP nor a key. At a type that it does not know, it p
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.BackupLocation = f.locate(strings.Join(args, ""))
 			r.Patterns = !cmd.Flags().Changed("depth") && !cmd.Flags().Changed("separator")
-			result, err := f.conn.Client(args).BackupAnalyze(cmd.Context(), r, f.terminal(cmd))
+			result, err := data.AnalyzeBackup(cmd.Context(), f.conn.Client(args), r, f.terminal(cmd))
 			if result == nil {
 				return err
 			}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/data"
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
@@ -15,7 +16,7 @@ import (
 
 func newBackupVerify() *cobra.Command {
 	var f locationFlags
-	var r admin.BackupVerifyRequest
+	var r data.BackupVerifyRequest
 	cmd := &cobra.Command{
 		Use:   "verify GROUP",
 		Short: "Verify a backup by restoring it into a temporary server",
@@ -31,7 +32,7 @@ failed verification.`,
 		Args: cmdutil.ExactArgs("GROUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.BackupLocation = f.locate(args[0])
-			result, err := f.conn.Client(args).BackupVerify(cmd.Context(), r, f.terminal(cmd))
+			result, err := data.VerifyBackup(cmd.Context(), f.conn.Client(args), r, f.terminal(cmd))
 			if result == nil || !result.Proof.OK && !f.out.JSON() {
 				return err
 			}
@@ -48,7 +49,7 @@ failed verification.`,
 
 func newBackupExport() *cobra.Command {
 	var f locationFlags
-	var r admin.BackupExportRequest
+	var r data.BackupExportRequest
 	var to string
 	cmd := &cobra.Command{
 		Use:   "export GROUP --out DIR",
@@ -69,7 +70,7 @@ Exit codes: 0 all files were written · 1 failed, and no files were written.`,
 				return admin.Usagef("--out is missing: name the directory for the files; usage: %s", cmd.UseLine())
 			}
 			r.BackupLocation, r.To = f.locate(args[0]), given(cmd, "to", &to)
-			result, err := f.conn.Client(args).BackupExport(cmd.Context(), r, f.terminal(cmd))
+			result, err := data.ExportBackup(cmd.Context(), f.conn.Client(args), r, f.terminal(cmd))
 			if err != nil {
 				return err
 			}

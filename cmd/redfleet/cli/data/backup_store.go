@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/data"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/internal/text"
@@ -23,7 +24,7 @@ their contents. With --from, only the store and the fleet key are needed.`,
   redfleet backup list main --from /mnt/backups --fleet shop --key fleet.key -o json`,
 		Args: cmdutil.ExactArgs("GROUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			list, err := f.conn.Client(args).BackupList(cmd.Context(), f.locate(args[0]), f.terminal(cmd))
+			list, err := data.ListBackups(cmd.Context(), f.conn.Client(args), f.locate(args[0]), f.terminal(cmd))
 			if err != nil {
 				return err
 			}
@@ -38,7 +39,7 @@ their contents. With --from, only the store and the fleet key are needed.`,
 
 func newBackupExpire() *cobra.Command {
 	var f locationFlags
-	var r admin.BackupExpireRequest
+	var r data.BackupExpireRequest
 	cmd := &cobra.Command{
 		Use:   "expire GROUP",
 		Short: "Delete backups that are past their retention",
@@ -65,7 +66,7 @@ Exit codes: 0 deleted, or nothing to delete · 1 failed · 2 not confirmed.`,
 				r.Rule.Keep = max(r.Rule.Keep, 1)
 			}
 			r.BackupLocation = f.locate(args[0])
-			result, err := f.conn.Client(args).BackupExpire(cmd.Context(), r, f.terminal(cmd))
+			result, err := data.ExpireBackups(cmd.Context(), f.conn.Client(args), r, f.terminal(cmd))
 			switch {
 			case err != nil:
 				return err

@@ -4,7 +4,7 @@ package data
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/data"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/coordinator/adopt"
 )
@@ -15,8 +15,8 @@ func Commands(app *cmdutil.App) []*cobra.Command {
 }
 
 func newAdopt(app *cmdutil.App) *cobra.Command {
-	options := cmdutil.Options{Key: true, Documents: []any{adopt.Finding{}, adopt.Survey{}, admin.SharedSentinels{}}}
-	return cmdutil.Define(app, (*admin.Client).Adopt, cmdutil.Nothing[admin.AdoptResult], options, &cobra.Command{
+	options := cmdutil.Options{Key: true, Documents: []any{adopt.Finding{}, adopt.Survey{}, data.SharedSentinels{}}}
+	return cmdutil.Define(app, data.Adopt, cmdutil.Nothing[data.AdoptResult], options, &cobra.Command{
 		Use:   "adopt GROUP",
 		Short: "Take over a running Redis deployment that was set up manually or by Ansible",
 		Long: `Takes over a master, its replicas and its sentinels from their existing systemd units, without restarting them or

@@ -8,13 +8,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/data"
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/internal/data/backup"
 )
 
-const storeForms = admin.StoreKinds + " (default: from the spec)"
+const storeForms = data.StoreKinds + " (default: from the spec)"
 
 // commonFlags are the flags of every command in this package.
 type commonFlags struct {
@@ -43,13 +44,13 @@ func (f *locationFlags) add(cmd *cobra.Command) {
 	param.MarkLocal(cmd.Flags(), "old-key")
 }
 
-func (f *locationFlags) locate(group string) admin.BackupLocation {
-	return admin.BackupLocation{Group: group, From: f.from, OldKeys: f.oldKeys, FleetGiven: f.conn.Fleet != "",
+func (f *locationFlags) locate(group string) data.BackupLocation {
+	return data.BackupLocation{Group: group, From: f.from, OldKeys: f.oldKeys, FleetGiven: f.conn.Fleet != "",
 		Environment: storeEnvironment()}
 }
 
-func storeEnvironment() admin.StoreEnvironment {
-	return admin.StoreEnvironment{S3Role: os.Getenv("REDFLEET_S3_ROLE"), FleetID: os.Getenv("REDFLEET_BACKUP_FLEET_ID")}
+func storeEnvironment() data.StoreEnvironment {
+	return data.StoreEnvironment{S3Role: os.Getenv("REDFLEET_S3_ROLE"), FleetID: os.Getenv("REDFLEET_BACKUP_FLEET_ID")}
 }
 
 // given returns value if the flag was set, and otherwise nil.
@@ -60,8 +61,8 @@ func given[T any](cmd *cobra.Command, flag string, value *T) *T {
 	return nil
 }
 
-func (f *commonFlags) console(cmd *cobra.Command) admin.Console {
-	return admin.Console{Stdin: cmd.InOrStdin(), StdinIsTerminal: cmdutil.IsTerminal(cmd.InOrStdin()), JSON: f.out.JSON()}
+func (f *commonFlags) console(cmd *cobra.Command) data.Console {
+	return data.Console{Stdin: cmd.InOrStdin(), StdinIsTerminal: cmdutil.IsTerminal(cmd.InOrStdin()), JSON: f.out.JSON()}
 }
 
 // terminal is the admin.UI of these commands. The plan of a group that restore creates goes to stderr.
@@ -80,11 +81,11 @@ func (f *commonFlags) terminal(cmd *cobra.Command) terminal {
 // Show implements admin.UI.
 func (t terminal) Show(preview admin.Preview) error {
 	switch p := preview.(type) {
-	case admin.BackupProgress:
+	case data.BackupProgress:
 		t.backupProgress(p.Progress)
-	case admin.RestorePreview:
+	case data.RestorePreview:
 		view.RestorePlan(t.out.Text(t.cmd), p.Group, p.Plan, time.Now().In(p.Zone))
-	case admin.RecoveryPreview:
+	case data.RecoveryPreview:
 		if stdout := t.cmd.OutOrStdout(); !t.out.JSON() {
 			return view.Recovery(stdout, p.Document, cmdutil.Style(stdout))
 		}

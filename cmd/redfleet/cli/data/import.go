@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/data"
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/internal/data/importer"
@@ -18,7 +18,7 @@ import (
 
 func newImport() *cobra.Command {
 	var f commonFlags
-	var r admin.ImportRequest
+	var r data.ImportRequest
 	cmd := &cobra.Command{
 		Use:   "import GROUP",
 		Short: "Migrate the keys of a running Redis into a group, then cut over",
@@ -50,7 +50,7 @@ into the group is in progress · 2 not confirmed · 6 the outcome is not known y
 			began := time.Now()
 			r.Group, r.PauseGiven = args[0], cmd.Flags().Changed("pause")
 			r.Console, r.Environment = f.console(cmd), storeEnvironment()
-			outcome, err := f.conn.Client(args).Import(cmd.Context(), r, f.terminal(cmd))
+			outcome, err := data.Import(cmd.Context(), f.conn.Client(args), r, f.terminal(cmd))
 			if result := outcome.Imported; result != nil {
 				return f.out.Print(cmd, result, func(w io.Writer) error { return printImported(w, r.Group, result.Result) })
 			}

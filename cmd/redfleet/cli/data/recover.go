@@ -5,13 +5,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/data"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 )
 
 func newRecover() *cobra.Command {
 	var f commonFlags
-	var r admin.RecoverRequest
+	var r data.RecoverRequest
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Rebuild lost Consul records from the agents' local state",
@@ -34,7 +34,7 @@ concurrently · 6 cannot reach Consul.`,
   redfleet recover --without n3 --spec-out fleet.toml`,
 		Args: cmdutil.ExactArgs(),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			doc, err := f.conn.Client(args).Recover(cmd.Context(), r, f.terminal(cmd))
+			doc, err := data.Recover(cmd.Context(), f.conn.Client(args), r, f.terminal(cmd))
 			switch {
 			case doc == nil:
 				return err

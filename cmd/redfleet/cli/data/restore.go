@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/data"
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
@@ -22,7 +22,7 @@ func newRestore() *cobra.Command { return new(restoreFlags).command() }
 
 type restoreFlags struct {
 	locationFlags
-	request admin.RestoreRequest
+	request data.RestoreRequest
 	to      string
 	db      int
 }
@@ -147,12 +147,12 @@ func (f *restoreFlags) run(cmd *cobra.Command, group []string) error {
 	began, r := time.Now(), f.request
 	r.BackupLocation, r.To, r.Console = f.locate(group[0]), given(cmd, "to", &f.to), f.console(cmd)
 	r.DB = given(cmd, "db", &f.db)
-	result, err := f.conn.Client(group).Restore(cmd.Context(), r, f.terminal(cmd))
+	result, err := data.Restore(cmd.Context(), f.conn.Client(group), r, f.terminal(cmd))
 	return errors.Join(f.printRestore(cmd, result, r.DryRun, began), err)
 }
 
 // printRestore prints the result of a restore, if there is one.
-func (f *commonFlags) printRestore(cmd *cobra.Command, result *admin.RestoreResult, dryRun bool, began time.Time) error {
+func (f *commonFlags) printRestore(cmd *cobra.Command, result *data.RestoreResult, dryRun bool, began time.Time) error {
 	switch {
 	case result == nil:
 		return nil

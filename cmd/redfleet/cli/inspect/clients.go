@@ -3,13 +3,13 @@ package inspect
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 )
 
 func newClients(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).Clients, cmdutil.Table(view.BusiestClients), cmdutil.Options{Key: true}, &cobra.Command{
+	return cmdutil.Define(app, inspect.Clients, cmdutil.Table(view.BusiestClients), cmdutil.Options{Key: true}, &cobra.Command{
 		Use:   "clients GROUP",
 		Short: "Show a group's busiest clients and hottest keys",
 		Long: `Samples a group's traffic for 2 seconds, and shows the busiest clients of its proxies and servers, and the hottest keys.

@@ -3,14 +3,14 @@ package inspect
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 )
 
 func newCompare(app *cmdutil.App) *cobra.Command {
 	options := cmdutil.Options{Key: true}
-	return cmdutil.Define(app, (*admin.Client).Compare, cmdutil.Table(view.Comparison), options, &cobra.Command{
+	return cmdutil.Define(app, inspect.Compare, cmdutil.Table(view.Comparison), options, &cobra.Command{
 		Use:   "compare GROUP",
 		Short: "Compare the data of each replica with its master",
 		Long: `Compares the keys, values, expiries and function libraries of each replica with its master while the group serves.

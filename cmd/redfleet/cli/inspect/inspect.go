@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
+	"github.com/redfleet/redfleet/admin/ops"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/coordinator/operation"
@@ -28,7 +30,7 @@ func Commands(app *cmdutil.App) []*cobra.Command {
 }
 
 func newStatus(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).Status, printStatus, cmdutil.Options{SVGUnless: "watch"}, &cobra.Command{
+	return cmdutil.Define(app, inspect.Status, printStatus, cmdutil.Options{SVGUnless: "watch"}, &cobra.Command{
 		Use:   "status [GROUP]",
 		Short: "Show the groups of a fleet: state, master, replicas, sentinels",
 		Long: `Shows each group's state and the reason for it, its master, replication status, sentinels and proxies, and a cluster's
@@ -59,7 +61,7 @@ func printStatus(t *cmdutil.Terminal, status *fleetstatus.Status) error {
 }
 
 func newVerify(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).Verify, cmdutil.Table(view.Verdict), cmdutil.Options{}, &cobra.Command{
+	return cmdutil.Define(app, inspect.Verify, cmdutil.Table(view.Verdict), cmdutil.Options{}, &cobra.Command{
 		Use:   "verify [GROUP]",
 		Short: "Run the health checks for a fleet or one group",
 		Long: `Runs the named health checks for each group: roles, replication links and IDs, the sentinels' views, quorum, passwords,
@@ -75,7 +77,7 @@ Exit codes: 0 all checks passed · 3 a check failed · 6 cannot read from Consul
 }
 
 func newNodes(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).Nodes, cmdutil.Table(view.Nodes), cmdutil.Options{}, &cobra.Command{
+	return cmdutil.Define(app, inspect.Nodes, cmdutil.Table(view.Nodes), cmdutil.Options{}, &cobra.Command{
 		Use:   "nodes",
 		Short: "List the nodes of a fleet and their instances",
 		Long: `Lists every node that reports to Consul or appears in the spec, with its address, zone, engines, agent status and
@@ -86,7 +88,7 @@ instances. This command is read-only.`,
 }
 
 func newEvents(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).Events, printEvents, cmdutil.Options{}, &cobra.Command{
+	return cmdutil.Define(app, inspect.Events, printEvents, cmdutil.Options{}, &cobra.Command{
 		Use:   "events [GROUP]",
 		Short: "Show the event history of a fleet",
 		Long: `Shows the fleet's retained events, oldest first. This command is read-only.
@@ -99,7 +101,7 @@ With GROUP, only the events of that group are shown, and a token scoped to that 
 	})
 }
 
-func printEvents(t *cmdutil.Terminal, list *admin.EventList) error {
+func printEvents(t *cmdutil.Terminal, list *inspect.EventList) error {
 	var events []fleet.Event
 	for _, e := range list.Events {
 		events = append(events, e.Event)
@@ -108,7 +110,7 @@ func printEvents(t *cmdutil.Terminal, list *admin.EventList) error {
 }
 
 func newAudit(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).Audit, printAudit, cmdutil.Options{}, &cobra.Command{
+	return cmdutil.Define(app, inspect.Audit, printAudit, cmdutil.Options{}, &cobra.Command{
 		Use:   "audit [GROUP]",
 		Short: "Show the audit log: who changed the fleet, or read its secrets or data",
 		Long: `Shows the audit log, oldest first. It lists the commands that made a change, whether from the web UI, the API or the
@@ -128,8 +130,8 @@ func printAudit(t *cmdutil.Terminal, log *audit.Log) error {
 }
 
 func newReplay(app *cmdutil.App) *cobra.Command {
-	options := cmdutil.Options{SVGUnless: "list", Documents: []any{replay.Replay{}, admin.FailoverList{}}}
-	return cmdutil.Define(app, (*admin.Client).Replay, printReplay, options, &cobra.Command{
+	options := cmdutil.Options{SVGUnless: "list", Documents: []any{replay.Replay{}, inspect.FailoverList{}}}
+	return cmdutil.Define(app, inspect.Replay, printReplay, options, &cobra.Command{
 		Use:   "replay GROUP",
 		Short: "Show the timeline of a failover and its impact on clients",
 		Long: `Shows the timeline of the group's latest failover, or an earlier one from the event history: when the old master was
@@ -144,7 +146,7 @@ This command is read-only and works with a group-scoped token.`,
 	})
 }
 
-func printReplay(t *cmdutil.Terminal, r *admin.ReplayResult) error {
+func printReplay(t *cmdutil.Terminal, r *inspect.ReplayResult) error {
 	switch {
 	case r.Timeline != nil && t.Format == "svg":
 		return replay.SVG(t.Out, *r.Timeline, time.Local)
@@ -157,7 +159,7 @@ func printReplay(t *cmdutil.Terminal, r *admin.ReplayResult) error {
 }
 
 func newOperations(app *cmdutil.App) *cobra.Command {
-	cmd := cmdutil.Define(app, (*admin.Client).Operations, printOperations, cmdutil.Options{}, &cobra.Command{
+	cmd := cmdutil.Define(app, ops.Operations, printOperations, cmdutil.Options{}, &cobra.Command{
 		Use:   "operations",
 		Short: "List, pause, resume or abort operations",
 		Long: `Lists long-running operations, such as node removals and replacements, group adoptions and removals, configuration
@@ -170,13 +172,13 @@ time per group, and they continue if you close your terminal.`,
 		Args: cmdutil.NoSubcommand,
 	})
 	cmd.AddCommand(
-		newChange(app, (*admin.Client).Pause, "pause", "paused", "Pause an operation until it is resumed",
+		newChange(app, ops.Pause, "pause", "paused", "Pause an operation until it is resumed",
 			`The coordinator starts no further steps. Agents finish the steps already assigned to them, and nothing is rolled back.
 Other operations on the same groups wait behind the paused one, except short-lived ones.`),
-		newChange(app, (*admin.Client).Resume, "resume", "resumed", "Resume a paused or halted operation",
+		newChange(app, ops.Resume, "resume", "resumed", "Resume a paused or halted operation",
 			`The operation continues from where it stopped, based on the current state of the fleet. With --skip-gate, it skips
 that gate from now on. This also works for an operation that is only waiting for the gate.`),
-		newChange(app, (*admin.Client).Abort, "abort", "aborted", "Cancel an operation that has not changed anything yet",
+		newChange(app, ops.Abort, "abort", "aborted", "Cancel an operation that has not changed anything yet",
 			`Cancels the operation and restores the previous spec in Consul. An operation that has started cannot be aborted, because
 that would leave a group partly changed. Pause it, or submit another change, which takes over the remaining work.
 
@@ -189,11 +191,11 @@ func printOperations(t *cmdutil.Terminal, list *operation.List) error {
 }
 
 // newChange returns the pause, resume or abort command.
-func newChange[Request any](app *cmdutil.App, method cmdutil.Method[Request, operation.Entry], name, done, short, long string) *cobra.Command {
+func newChange[Request any](app *cmdutil.App, do cmdutil.Func[Request, operation.Entry], name, done, short, long string) *cobra.Command {
 	render := func(t *cmdutil.Terminal, e *operation.Entry) error {
 		return t.Printf("%s: %s (%s)\n", done, e.What, e.ID)
 	}
-	return cmdutil.Define(app, method, render, cmdutil.Options{}, &cobra.Command{
+	return cmdutil.Define(app, do, render, cmdutil.Options{}, &cobra.Command{
 		Use:   name + " [ID]",
 		Short: short,
 		Long: long + `

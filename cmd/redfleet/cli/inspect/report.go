@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/admin/lab"
 	"github.com/redfleet/redfleet/agent/container"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
@@ -38,7 +39,7 @@ Addresses, paths and the names of nodes, groups, users and operators remain.`,
   kubectl logs shop-0-0 -c redis | kubectl redfleet --member shop-0 shop report --log -`,
 		Args: cmdutil.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r := admin.ReportRequest{File: textfile.Path(strings.Join(args, "")), Logs: logs,
+			r := inspect.ReportRequest{File: textfile.Path(strings.Join(args, "")), Logs: logs,
 				Stdin: cmd.InOrStdin(), Stdout: terminal.Raw(cmd.OutOrStdout()),
 				Version: cmd.Root().Version, AgentFile: cmp.Or(os.Getenv("REDFLEET_AGENT_CONFIG"), "/etc/redfleet/agent.toml")}
 			if name, _ := conn.FleetName(); name == lab.Fleet {
@@ -53,7 +54,7 @@ Addresses, paths and the names of nodes, groups, users and operators remain.`,
 				}
 				cmd.SetOut(cmd.ErrOrStderr())
 			}
-			result, err := conn.Client(args).Report(cmd.Context(), r, &cmdutil.Terminal{Err: cmd.ErrOrStderr()})
+			result, err := inspect.Report(cmd.Context(), conn.Client(args), r, &cmdutil.Terminal{Err: cmd.ErrOrStderr()})
 			if err != nil {
 				return err
 			}
@@ -67,7 +68,7 @@ Addresses, paths and the names of nodes, groups, users and operators remain.`,
 	return cmd
 }
 
-func printReport(w io.Writer, r *admin.ReportResult) error {
+func printReport(w io.Writer, r *inspect.ReportResult) error {
 	name := r.Archive
 	if name == "-" {
 		name = "the archive to stdout"

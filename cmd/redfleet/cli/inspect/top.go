@@ -7,14 +7,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/internal/ha/stats"
 )
 
 func newTop(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).Top, printTop, cmdutil.Options{WatchOnTerminal: true}, &cobra.Command{
+	return cmdutil.Define(app, inspect.ShowTop, printTop, cmdutil.Options{WatchOnTerminal: true}, &cobra.Command{
 		Use:   "top [GROUP]",
 		Short: "Show memory, keys, load and replication lag, with the last hour of one group",
 		Long: `Shows each group's memory, keys, commands per second, clients, hit rate, evictions, replication lag and latency, busiest
@@ -40,7 +40,7 @@ On a terminal, the output refreshes until you press q or Ctrl-C.`,
 }
 
 // printTop writes a frame at once, so that it does not flicker, and keeps a refreshing one from scrolling.
-func printTop(t *cmdutil.Terminal, top *admin.Top) error {
+func printTop(t *cmdutil.Terminal, top *inspect.Top) error {
 	var frame bytes.Buffer
 	style := t.Style()
 	if err := view.Top(&frame, *top, time.Local, style); err != nil {
@@ -57,14 +57,14 @@ func printTop(t *cmdutil.Terminal, top *admin.Top) error {
 }
 
 func newSlowLog(app *cmdutil.App) *cobra.Command {
-	render := func(t *cmdutil.Terminal, log *admin.SlowLog) error {
+	render := func(t *cmdutil.Terminal, log *inspect.SlowLog) error {
 		err := view.SlowLog(t.Out, log.Entries, time.Local, t.Style())
 		if err != nil || !slices.ContainsFunc(log.Entries, func(e stats.SlowEntry) bool { return e.Proxy+e.MaybeProxy != "" }) {
 			return err
 		}
 		return t.Printf("\na proxy hides the addresses of its clients; to see who sends these commands, run: redfleet clients %s\n", log.Group)
 	}
-	return cmdutil.Define(app, (*admin.Client).SlowLog, render, cmdutil.Options{Key: true}, &cobra.Command{
+	return cmdutil.Define(app, inspect.ShowSlowLog, render, cmdutil.Options{Key: true}, &cobra.Command{
 		Use:   "slowlog GROUP",
 		Short: "Show a group's slow log with the arguments",
 		Long: `Shows the newest slow log entries of all servers of a group. The arguments contain keys and values, so this command needs

@@ -3,7 +3,7 @@ package ops
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/ops"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 )
 
@@ -26,14 +26,14 @@ Exit codes: 0 submitted (with --wait, completed), or nothing to change · 1 refu
 5 the spec was changed concurrently · 6 Consul is unreachable, or --timeout expired.`
 
 // defineScaling defines a command that changes the size or slots of a cluster. movesSlots adds --key.
-func defineScaling[Request any](app *cmdutil.App, method cmdutil.Method[Request, admin.ScalingResult], movesSlots bool, cmd *cobra.Command) *cobra.Command {
+func defineScaling[Request any](app *cmdutil.App, do cmdutil.Func[Request, ops.ScalingResult], movesSlots bool, cmd *cobra.Command) *cobra.Command {
 	cmd.Long, cmd.ValidArgsFunction = cmd.Long+scalingExits, cmdutil.CompleteGroups
-	render := func(t *cmdutil.Terminal, r *admin.ScalingResult) error { return t.Lines(r.Outcome) }
-	return cmdutil.Define(app, method, render, cmdutil.Options{Key: movesSlots}, cmd)
+	render := func(t *cmdutil.Terminal, r *ops.ScalingResult) error { return t.Lines(r.Outcome) }
+	return cmdutil.Define(app, do, render, cmdutil.Options{Key: movesSlots}, cmd)
 }
 
 func newClusterScale(app *cmdutil.App) *cobra.Command {
-	return defineScaling(app, (*admin.Client).ClusterScale, true, &cobra.Command{
+	return defineScaling(app, ops.ClusterScale, true, &cobra.Command{
 		Use:   "scale GROUP",
 		Short: "Change the shards, replicas or nodes of a running cluster",
 		Long: `Updates the spec and scales the cluster to match. Values that you omit stay the same. First, new instances start and
@@ -50,7 +50,7 @@ scaling operation replaces one that is in progress. Update your spec file too, o
 }
 
 func newClusterRebalance(app *cmdutil.App) *cobra.Command {
-	return defineScaling(app, (*admin.Client).ClusterRebalance, true, &cobra.Command{
+	return defineScaling(app, ops.ClusterRebalance, true, &cobra.Command{
 		Use:   "rebalance GROUP",
 		Short: "Rebalance a cluster's shards by slots, memory or load",
 		Long: `Moves slots until the shards have the same number of slots, or about the same memory usage or load.
@@ -66,7 +66,7 @@ not rebalanced. A single slot cannot be split.`,
 }
 
 func newClusterMove(app *cmdutil.App) *cobra.Command {
-	return defineScaling(app, (*admin.Client).ClusterMove, true, &cobra.Command{
+	return defineScaling(app, ops.ClusterMove, true, &cobra.Command{
 		Use:   "move GROUP --slots A-B --to SHARD",
 		Short: "Move a range of slots to another shard",
 		Long:  `Reshards a cluster online by migrating slots and their keys from their current owners to one shard.`,
@@ -76,7 +76,7 @@ func newClusterMove(app *cmdutil.App) *cobra.Command {
 }
 
 func newClusterRemove(app *cmdutil.App) *cobra.Command {
-	return defineScaling(app, (*admin.Client).ClusterRemove, false, &cobra.Command{
+	return defineScaling(app, ops.ClusterRemove, false, &cobra.Command{
 		Use:   "remove GROUP SHARD",
 		Short: "Remove a shard that owns no slots",
 		Long: `Removes one shard and lowers the number of shards in the spec. A shard that owns slots is refused; move them first with
@@ -87,7 +87,7 @@ func newClusterRemove(app *cmdutil.App) *cobra.Command {
 }
 
 func newClusterRepair(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).ClusterRepair, printRepair, cmdutil.Options{}, &cobra.Command{
+	return cmdutil.Define(app, ops.ClusterRepair, printRepair, cmdutil.Options{}, &cobra.Command{
 		Use:   "repair GROUP",
 		Short: "Repair a cluster, and list the options if data could be lost",
 		Long: `The coordinator queries every instance of the cluster and makes the repairs that cannot lose data: open slots, unowned
@@ -105,7 +105,7 @@ confirmed · 6 not completed within --timeout, no coordinator is leader, or Cons
 	})
 }
 
-func printRepair(t *cmdutil.Terminal, r *admin.RepairResult) error {
+func printRepair(t *cmdutil.Terminal, r *ops.RepairResult) error {
 	var lines []string
 	for _, f := range r.Repaired {
 		lines = append(lines, "repaired: "+f.What+": "+f.Repair)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/lab"
+	"github.com/redfleet/redfleet/admin/ops"
 	"github.com/redfleet/redfleet/admin/param"
 	machine "github.com/redfleet/redfleet/agent/drill"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
@@ -50,11 +51,11 @@ The failure also affects your applications.`,
 func newDrillOf(app *cmdutil.App, kind drill.Kind) *cobra.Command {
 	var via string
 	var partition time.Duration
-	method := func(c *admin.Client, ctx context.Context, r admin.DrillRequest, ui admin.UI) (*admin.DrillResult, error) {
+	do := func(ctx context.Context, c *admin.Client, r ops.DrillRequest, ui admin.UI) (*ops.DrillResult, error) {
 		r.Kind, r.Via, r.Partition, r.Lab = kind, via, partition, lab.DirOf(os.Getenv("REDFLEET_AGENT_CONFIG"))
-		return c.Drill(ctx, r, ui)
+		return ops.Drill(ctx, c, r, ui)
 	}
-	cmd := cmdutil.Define(app, method, printDrill, cmdutil.Options{Key: true}, &cobra.Command{
+	cmd := cmdutil.Define(app, do, printDrill, cmdutil.Options{Key: true}, &cobra.Command{
 		Use:   string(kind) + " GROUP",
 		Short: map[drill.Kind]string{drill.Failover: "Rehearse a switchover", drill.Kill: "Kill the master process to rehearse a failover", drill.Isolate: "Isolate the master's node with a temporary network partition"}[kind],
 		Long: map[drill.Kind]string{
@@ -91,7 +92,7 @@ Exit codes: 0 completed and healthy again · 1 refused or failed · 2 not confir
 	return cmd
 }
 
-func printDrill(t *cmdutil.Terminal, r *admin.DrillResult) (err error) {
+func printDrill(t *cmdutil.Terminal, r *ops.DrillResult) (err error) {
 	if r.Done {
 		err = view.History(t.Out, r.Checked, t.Style())
 	}
@@ -135,7 +136,7 @@ Exit codes: 0 completed · 1 refused or failed · 2 not confirmed.`,
 			if out.JSON() && !yes {
 				return cmdutil.CannotPrompt()
 			}
-			if err := admin.CheckPartition(cut); err != nil {
+			if err := ops.CheckPartition(cut); err != nil {
 				return err
 			}
 			cfg, err := specfile.ReadAgent(cmdutil.AgentFile(cmd, config))

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/ops"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
@@ -21,7 +22,7 @@ func Commands(app *cmdutil.App) []*cobra.Command {
 }
 
 func newRestart(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).Restart, cmdutil.Nothing[operation.Entry], cmdutil.Options{TextInAPI: true}, &cobra.Command{
+	return cmdutil.Define(app, ops.Restart, cmdutil.Nothing[operation.Entry], cmdutil.Options{TextInAPI: true}, &cobra.Command{
 		Use:   "restart GROUP...",
 		Short: "Perform a rolling restart without losing acknowledged writes",
 		Long: `The coordinator performs a rolling restart without changing any settings. One replica (the canary) restarts first and
@@ -44,8 +45,8 @@ concurrently · 6 --timeout expired, or cannot reach Consul.`,
 }
 
 func newFailover(app *cmdutil.App) *cobra.Command {
-	options := cmdutil.Options{Key: true, Documents: []any{switchover.Result{}, admin.ShardFailover{}, operation.Entry{}}}
-	cmd := cmdutil.Define(app, (*admin.Client).Failover, printFailover, options, &cobra.Command{
+	options := cmdutil.Options{Key: true, Documents: []any{switchover.Result{}, ops.ShardFailover{}, operation.Entry{}}}
+	cmd := cmdutil.Define(app, ops.Failover, printFailover, options, &cobra.Command{
 		Use:   "failover GROUP",
 		Short: "Perform a switchover without losing acknowledged writes",
 		Long: `Performs a switchover (planned failover): moves a group's master to another node, for example before maintenance. No
@@ -103,7 +104,7 @@ func serverNodes(state admin.State, args []string) (nodes []cobra.Completion) {
 	return nodes
 }
 
-func printFailover(t *cmdutil.Terminal, r *admin.FailoverResult) error {
+func printFailover(t *cmdutil.Terminal, r *ops.FailoverResult) error {
 	var lines []string
 	switch {
 	case r.Group != nil:
@@ -130,7 +131,7 @@ func printOutcome(t *cmdutil.Terminal, lines ...string) error {
 }
 
 func newDrain(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).Drain, printDrain, cmdutil.Options{}, &cobra.Command{
+	return cmdutil.Define(app, ops.Drain, printDrain, cmdutil.Options{}, &cobra.Command{
 		Use:   "drain NODE",
 		Short: "Prepare a node for maintenance by moving its masters elsewhere",
 		Long: `Performs a switchover for every master on a node, and waits until the node is safe to shut down. The node stays drained
@@ -158,7 +159,7 @@ lost writes · 6 not completed within --deadline, no coordinator is leader, or C
 }
 
 func newUndrain(app *cmdutil.App) *cobra.Command {
-	cmd := cmdutil.Define(app, (*admin.Client).Undrain, printDrain, cmdutil.Options{}, &cobra.Command{
+	cmd := cmdutil.Define(app, ops.Undrain, printDrain, cmdutil.Options{}, &cobra.Command{
 		Use:   "undrain NODE",
 		Short: "Return a drained node to service",
 		Long: `Makes the servers of a drained node eligible for promotion again, and waits until they are in sync and its sentinels
@@ -179,7 +180,7 @@ coordinator is leader, or Consul is unreachable.`,
 	return cmd
 }
 
-func printDrain(t *cmdutil.Terminal, r *admin.DrainResult) error {
+func printDrain(t *cmdutil.Terminal, r *ops.DrainResult) error {
 	if t.Failed {
 		return nil
 	}
@@ -195,8 +196,8 @@ func newNode(app *cmdutil.App) *cobra.Command {
 }
 
 func newNodeRemove(app *cmdutil.App) *cobra.Command {
-	render := func(t *cmdutil.Terminal, r *admin.NodeRemoval) error { return t.Lines(r.Outcome) }
-	return cmdutil.Define(app, (*admin.Client).NodeRemove, render, cmdutil.Options{Key: true}, &cobra.Command{
+	render := func(t *cmdutil.Terminal, r *ops.NodeRemoval) error { return t.Lines(r.Outcome) }
+	return cmdutil.Define(app, ops.NodeRemove, render, cmdutil.Options{Key: true}, &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Remove a node from all its groups, or replace it",
 		Long: `Decommissions a node by removing it from all its groups. With --replace-with, a node that has already joined takes

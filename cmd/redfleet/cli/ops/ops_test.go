@@ -4,7 +4,7 @@ import (
 	"io"
 	"testing"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/ops"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 )
@@ -16,9 +16,9 @@ func TestClosedOutputDoesNotFailASwitchover(t *testing.T) {
 	reader.Close()
 	terminal := &cmdutil.Terminal{Out: writer}
 	for name, err := range map[string]error{
-		"group":   printFailover(terminal, &admin.FailoverResult{Group: &switchover.Result{}}),
-		"cluster": printFailover(terminal, &admin.FailoverResult{Cluster: &admin.ShardFailover{}}),
-		"drain":   printDrain(terminal, &admin.DrainResult{Outcome: "n1 is drained"}),
+		"group":   printFailover(terminal, &ops.FailoverResult{Group: &switchover.Result{}}),
+		"cluster": printFailover(terminal, &ops.FailoverResult{Cluster: &ops.ShardFailover{}}),
+		"drain":   printDrain(terminal, &ops.DrainResult{Outcome: "n1 is drained"}),
 	} {
 		if err != nil {
 			t.Errorf("%s: %v", name, err)

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/ops"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 )
@@ -30,7 +31,7 @@ that site's fleet key.`,
 }
 
 func newSiteStatus(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).SiteStatus, cmdutil.Table(view.SiteStatus), cmdutil.Options{Key: true}, &cobra.Command{
+	return cmdutil.Define(app, ops.ShowSiteStatus, cmdutil.Table(view.SiteStatus), cmdutil.Options{Key: true}, &cobra.Command{
 		Use:   "status GROUP",
 		Short: "Show the servers of both sites, and what a promotion or demotion would lose",
 		Long: `Queries the servers of both sites directly for their site epoch, replication source and offset, and reports what data
@@ -41,7 +42,7 @@ promote or demote would lose now. This command is read-only.`,
 }
 
 func newSitePromote(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).SitePromote, printSiteSwitch, cmdutil.Options{Key: true}, &cobra.Command{
+	return cmdutil.Define(app, ops.SitePromote, printSiteSwitch, cmdutil.Options{Key: true}, &cobra.Command{
 		Use:   "promote GROUP",
 		Short: "Promote this site to active, and fence the other site",
 		Long: `Shows what data would be lost and prompts for confirmation. The coordinator then increments the site epoch, promotes
@@ -59,7 +60,7 @@ Exit codes: 0 promoted · 1 refused · 2 not confirmed · 6 --timeout expired, o
 }
 
 func newSiteDemote(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).SiteDemote, printSiteSwitch, cmdutil.Options{Key: true}, &cobra.Command{
+	return cmdutil.Define(app, ops.SiteDemote, printSiteSwitch, cmdutil.Options{Key: true}, &cobra.Command{
 		Use:   "demote GROUP",
 		Short: "Turn this fenced site into the standby",
 		Long: `Shows what data exists only at this site and prompts for confirmation. The servers then replicate from the other site.
@@ -74,7 +75,7 @@ Exit codes: 0 a server is replicating · 1 refused · 2 not confirmed · 6 --tim
 	})
 }
 
-func printSiteSwitch(t *cmdutil.Terminal, r *admin.SiteSwitch) error {
+func printSiteSwitch(t *cmdutil.Terminal, r *ops.SiteSwitch) error {
 	switch {
 	case !r.Done:
 		return nil

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/security"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/coordinator/operation"
@@ -27,8 +27,8 @@ func newCredentials(app *cmdutil.App) *cobra.Command {
 }
 
 func newCredentialsShow(app *cmdutil.App) *cobra.Command {
-	render := func(t *cmdutil.Terminal, c *admin.Credentials) error { return t.Lines(c.Password) }
-	return cmdutil.Define(app, (*admin.Client).CredentialsShow, render, cmdutil.Options{Key: true}, &cobra.Command{
+	render := func(t *cmdutil.Terminal, c *security.Credentials) error { return t.Lines(c.Password) }
+	return cmdutil.Define(app, security.CredentialsShow, render, cmdutil.Options{Key: true}, &cobra.Command{
 		Use:   "show GROUP",
 		Short: "Print a group's password on stdout",
 		Long: `Decrypts a group's password with the fleet key and prints only the password on stdout. Consul stores it encrypted, so
@@ -47,12 +47,12 @@ Exit codes: 0 submitted (with --wait, the awaited stage was reached) · 1 refuse
 unreachable, or --timeout expired.`
 
 // defineRotation defines a command that changes a password, key or certificate. needsKey adds --key.
-func defineRotation[Request any](app *cmdutil.App, method cmdutil.Method[Request, admin.RotationResult], needsKey bool, cmd *cobra.Command) *cobra.Command {
+func defineRotation[Request any](app *cmdutil.App, do cmdutil.Func[Request, security.RotationResult], needsKey bool, cmd *cobra.Command) *cobra.Command {
 	cmd.Long += rotationExits
-	return cmdutil.Define(app, method, printRotation, cmdutil.Options{Key: needsKey, Documents: []any{operation.Entry{}}}, cmd)
+	return cmdutil.Define(app, do, printRotation, cmdutil.Options{Key: needsKey, Documents: []any{operation.Entry{}}}, cmd)
 }
 
-func printRotation(t *cmdutil.Terminal, r *admin.RotationResult) error {
+func printRotation(t *cmdutil.Terminal, r *security.RotationResult) error {
 	if r.Next != "" {
 		return t.Printf("%s; switch the clients to the password printed by: %s\n", r.Waits, r.Next)
 	}
@@ -60,7 +60,7 @@ func printRotation(t *cmdutil.Terminal, r *admin.RotationResult) error {
 }
 
 func newCredentialsRotate(app *cmdutil.App) *cobra.Command {
-	return defineRotation(app, (*admin.Client).CredentialsRotate, true, &cobra.Command{
+	return defineRotation(app, security.CredentialsRotate, true, &cobra.Command{
 		Use:   "rotate GROUP",
 		Short: "Rotate a password, with a grace period in which both are valid",
 		Long: `Rotates the password of a group's servers and sentinels without restarts. First, all instances accept the new password
@@ -78,7 +78,7 @@ to the old password.`,
 }
 
 func newCredentialsFinish(app *cmdutil.App) *cobra.Command {
-	return defineRotation(app, (*admin.Client).CredentialsFinish, false, &cobra.Command{
+	return defineRotation(app, security.CredentialsFinish, false, &cobra.Command{
 		Use:   "finish GROUP",
 		Short: "End, shorten or extend the grace period of a password rotation",
 		Long: `Removes the group's second password without waiting for the grace period to end. With --grace, the grace period
@@ -90,7 +90,7 @@ restarts instead. Use --without to continue a rotation that is waiting for an of
 }
 
 func newCredentialsRevert(app *cmdutil.App) *cobra.Command {
-	return defineRotation(app, (*admin.Client).CredentialsRevert, false, &cobra.Command{
+	return defineRotation(app, security.CredentialsRevert, false, &cobra.Command{
 		Use:   "revert GROUP",
 		Short: "Roll back a password rotation during its grace period",
 		Long: `Restores the password from before the rotation. The new password stays valid for another grace period, for clients
@@ -101,12 +101,14 @@ that already use it, and is then removed.`,
 }
 
 func newUser(app *cmdutil.App) *cobra.Command {
-	render := func(t *cmdutil.Terminal, list *admin.UserList) error { return view.Users(t.Out, list.Users, t.Style()) }
+	render := func(t *cmdutil.Terminal, list *security.UserList) error {
+		return view.Users(t.Out, list.Users, t.Style())
+	}
 	return cmdutil.Parent(&cobra.Command{
 		Use:     "user",
 		Short:   "List the ACL users of groups",
 		Example: `  redfleet user list sessions`,
-	}, cmdutil.Define(app, (*admin.Client).UserList, render, cmdutil.Options{}, &cobra.Command{
+	}, cmdutil.Define(app, security.ListUsers, render, cmdutil.Options{}, &cobra.Command{
 		Use:   "list [GROUP]",
 		Short: "List the ACL users in the spec, and their rules",
 		Long: `Lists each [[group.user]] of the spec, how it logs in, and whether its password is being rotated. To change users, edit
@@ -127,8 +129,8 @@ func newTLS(app *cmdutil.App) *cobra.Command {
 }
 
 func newTLSCA(app *cmdutil.App) *cobra.Command {
-	render := func(t *cmdutil.Terminal, ca *admin.CA) error { return t.Printf("%s", ca.PEM) }
-	return cmdutil.Define(app, (*admin.Client).TLSCA, render, cmdutil.Options{}, &cobra.Command{
+	render := func(t *cmdutil.Terminal, ca *security.CA) error { return t.Printf("%s", ca.PEM) }
+	return cmdutil.Define(app, security.TLSCA, render, cmdutil.Options{}, &cobra.Command{
 		Use:   "ca [GROUP]",
 		Short: "Print the CA certificate that clients use to verify the fleet's servers",
 		Long: `Prints the fleet CA certificate in PEM format, for use as the CA file in applications, Prometheus and browsers.
@@ -141,10 +143,10 @@ and needs an updated file during redfleet tls new-issuer. A second site needs th
 }
 
 func newTLSList(app *cmdutil.App) *cobra.Command {
-	render := func(t *cmdutil.Terminal, list *admin.ClientCertificates) error {
+	render := func(t *cmdutil.Terminal, list *security.ClientCertificates) error {
 		return view.Clients(t.Out, list.Group, list.Clients, time.Now(), t.Style())
 	}
-	return cmdutil.Define(app, (*admin.Client).TLSList, render, cmdutil.Options{}, &cobra.Command{
+	return cmdutil.Define(app, security.TLSList, render, cmdutil.Options{}, &cobra.Command{
 		Use:   "list GROUP",
 		Short: "List a group's client certificates",
 		Long:  `Lists the issued certificates and their expiry times. Expired ones are removed when a certificate is next issued or revoked.`,
@@ -155,7 +157,7 @@ func newTLSList(app *cmdutil.App) *cobra.Command {
 }
 
 func newTLSIssue(app *cmdutil.App) *cobra.Command {
-	return defineRotation(app, (*admin.Client).TLSIssue, false, &cobra.Command{
+	return defineRotation(app, security.TLSIssue, false, &cobra.Command{
 		Use:   "issue GROUP NAME",
 		Short: "Issue a client certificate for a group (mutual TLS)",
 		Long: `Writes cert.pem, key.pem and ca.pem to a new directory, and makes the group's servers and sentinels trust the
@@ -168,7 +170,7 @@ you can renew one before it expires. For a user that authenticates by certificat
 }
 
 func newTLSRevoke(app *cmdutil.App) *cobra.Command {
-	return defineRotation(app, (*admin.Client).TLSRevoke, false, &cobra.Command{
+	return defineRotation(app, security.TLSRevoke, false, &cobra.Command{
 		Use:   "revoke GROUP NAME|ID",
 		Short: "Revoke a client certificate",
 		Long: `Revokes the certificate with the given ID, or all certificates with the given name. Servers reject it immediately, and
@@ -181,7 +183,7 @@ report which certificate they used. Close them with CLIENT KILL.`,
 }
 
 func newTLSNewIssuer(app *cmdutil.App) *cobra.Command {
-	return defineRotation(app, (*admin.Client).TLSNewIssuer, false, &cobra.Command{
+	return defineRotation(app, security.TLSNewIssuer, false, &cobra.Command{
 		Use:   "new-issuer GROUP",
 		Short: "Rotate the issuer that signs a group's certificates",
 		Long: `Locks out a former node that may have kept the group's issuer. The rotation has three steps, separated by the grace
@@ -200,7 +202,7 @@ If a rotation is already in progress, it continues with the new --grace and --wi
 }
 
 func newTLSUseCA(app *cmdutil.App) *cobra.Command {
-	return defineRotation(app, (*admin.Client).TLSUseCA, true, &cobra.Command{
+	return defineRotation(app, security.TLSUseCA, true, &cobra.Command{
 		Use:   "use-ca CERTIFICATE KEY",
 		Short: "Use your own CA as the fleet CA",
 		Long: `Takes a CA certificate followed by its chain, and its private key, both in PEM format. The key is encrypted with the

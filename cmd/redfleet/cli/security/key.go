@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/security"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/internal/escape"
 )
@@ -27,8 +27,8 @@ Existing backups are not re-encrypted. Keep the old key as long as you keep them
 }
 
 func newKeyProof(app *cmdutil.App) *cobra.Command {
-	render := func(t *cmdutil.Terminal, r *admin.KeyProofResult) error { return t.Printf("%s\n", r.Proof) }
-	return cmdutil.Define(app, (*admin.Client).KeyProof, render, cmdutil.Options{Key: true}, &cobra.Command{
+	render := func(t *cmdutil.Terminal, r *security.KeyProofResult) error { return t.Printf("%s\n", r.Proof) }
+	return cmdutil.Define(app, security.KeyProof, render, cmdutil.Options{Key: true}, &cobra.Command{
 		Use:   "proof",
 		Short: "Print the proof of the fleet key, for the API and web UI without Consul ACLs",
 		Long: `If Consul allows anonymous changes, the API's admin commands need proof of the fleet key. The command line sends it
@@ -48,8 +48,8 @@ const copyKey = `every fleet host and wherever operators keep the key; on each h
 `
 
 // printKeyFile returns a renderer that describes the file's content, how to copy it, and the next step.
-func printKeyFile(content, next string) func(*cmdutil.Terminal, *admin.KeyFile) error {
-	return func(t *cmdutil.Terminal, k *admin.KeyFile) error {
+func printKeyFile(content, next string) func(*cmdutil.Terminal, *security.KeyFile) error {
+	return func(t *cmdutil.Terminal, k *security.KeyFile) error {
 		var own string
 		if len(k.NodeKeys) > 0 {
 			own = fmt.Sprintf("for nodes with node keys, generate new ones instead: redfleet key machine %s --key %s --dir %[2]s.machines\n",
@@ -62,7 +62,7 @@ func printKeyFile(content, next string) func(*cmdutil.Terminal, *admin.KeyFile) 
 
 func newKeyNew(app *cmdutil.App) *cobra.Command {
 	render := printKeyFile("the current fleet key and the new key", "then: redfleet key rotate --wait")
-	return cmdutil.Define(app, (*admin.Client).KeyNew, render, cmdutil.Options{Key: true}, &cobra.Command{
+	return cmdutil.Define(app, security.KeyNew, render, cmdutil.Options{Key: true}, &cobra.Command{
 		Use:     "new FILE",
 		Short:   "Write a key file with the current fleet key and a new key",
 		Long:    `Generates a new key and writes it to FILE together with the current key. The fleet is not changed.`,
@@ -72,8 +72,8 @@ func newKeyNew(app *cmdutil.App) *cobra.Command {
 
 func newKeyDrop(app *cmdutil.App) *cobra.Command {
 	render := printKeyFile("only the new key",
-		admin.KeepOldKey+"\nanyone with the old key may know the passwords; to change them: redfleet credentials rotate GROUP")
-	return cmdutil.Define(app, (*admin.Client).KeyDrop, render, cmdutil.Options{Key: true}, &cobra.Command{
+		security.KeepOldKey+"\nanyone with the old key may know the passwords; to change them: redfleet credentials rotate GROUP")
+	return cmdutil.Define(app, security.KeyDrop, render, cmdutil.Options{Key: true}, &cobra.Command{
 		Use:   "drop FILE",
 		Short: "Write a key file without the old key, once it is no longer needed",
 		Long: `Writes only the new key to FILE. This is refused while any secret in Consul or on a node's disk may still be encrypted
@@ -83,7 +83,7 @@ with the old key. The fleet is not changed.`,
 }
 
 func newKeyRotate(app *cmdutil.App) *cobra.Command {
-	return defineRotation(app, (*admin.Client).KeyRotate, true, &cobra.Command{
+	return defineRotation(app, security.KeyRotate, true, &cobra.Command{
 		Use:   "rotate",
 		Short: "Re-encrypt all secrets with the new key",
 		Long: `The coordinator re-encrypts each group's password with the newer key in the key file, and each agent saves the result
@@ -94,7 +94,7 @@ one derived from it. It waits until the coordinator has the new key.`,
 }
 
 func newKeyMachine(app *cmdutil.App) *cobra.Command {
-	cmd := cmdutil.Define(app, (*admin.Client).KeyMachine, printNodeKeys, cmdutil.Options{Key: true}, &cobra.Command{
+	cmd := cmdutil.Define(app, security.KeyMachine, printNodeKeys, cmdutil.Options{Key: true}, &cobra.Command{
 		Use:   "machine NODE...",
 		Short: "Generate node keys, which decrypt only the secrets of one node's groups",
 		Long: `Writes a node key, NODE.key, for each node. It replaces the fleet key on that node and decrypts only the
@@ -112,7 +112,7 @@ Exit codes: 0 written · 1 refused · 6 cannot reach Consul, or --timeout expire
 	return cmd
 }
 
-func printNodeKeys(t *cmdutil.Terminal, keys *admin.NodeKeys) error {
+func printNodeKeys(t *cmdutil.Terminal, keys *security.NodeKeys) error {
 	var lines []string
 	for _, k := range keys.Machines {
 		install := "  redfleet join --key " + escape.Shell(filepath.Base(k.File))
@@ -126,7 +126,7 @@ func printNodeKeys(t *cmdutil.Terminal, keys *admin.NodeKeys) error {
 }
 
 func newKeyProxy(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).KeyProxy, printProxyKey, cmdutil.Options{Key: true}, &cobra.Command{
+	return cmdutil.Define(app, security.KeyProxy, printProxyKey, cmdutil.Options{Key: true}, &cobra.Command{
 		Use:   "proxy FILE",
 		Short: "Generate the key that a proxy needs for groups with TLS or named users",
 		Long: `A proxy uses this key to create its certificates for servers and clients, and to log in as its own user. The key
@@ -139,7 +139,7 @@ The fleet is not changed.`,
 	})
 }
 
-func printProxyKey(t *cmdutil.Terminal, k *admin.KeyFile) error {
+func printProxyKey(t *cmdutil.Terminal, k *security.KeyFile) error {
 	return t.Printf("%s is the key of a %s; copy it to each such proxy host and run:\n"+
 		"  install -m 600 %[3]s /etc/redfleet/proxy.key && systemctl try-restart redfleet-proxy\n"+
 		"or, for a new proxy: redfleet join --proxy --proxy-key %[3]s\n",

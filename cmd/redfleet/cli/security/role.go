@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/security"
 	"github.com/redfleet/redfleet/admin/setup"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
@@ -31,7 +32,7 @@ func newRole(app *cmdutil.App) *cobra.Command {
 }
 
 func newRoleList(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).RoleList, cmdutil.Table(view.Roles), cmdutil.Options{}, &cobra.Command{
+	return cmdutil.Define(app, security.ListRoles, cmdutil.Table(view.Roles), cmdutil.Options{}, &cobra.Command{
 		Use:   "list",
 		Short: "List who has which role, and when each token expires",
 		Long: `Lists every Consul token that has a role in the fleet or in one of its groups, whatever policies grant it. That includes

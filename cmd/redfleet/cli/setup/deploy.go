@@ -20,7 +20,7 @@ func defineRemote[Request any](app *cmdutil.App, run func(context.Context, admin
 	cmd.ValidArgsFunction = func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return nil, cobra.ShellCompDirectiveFilterDirs
 	}
-	method := func(c *admin.Client, ctx context.Context, r Request, ui admin.UI) (*deploy.Result, error) {
+	do := func(ctx context.Context, c *admin.Client, r Request, ui admin.UI) (*deploy.Result, error) {
 		if err := consul.ForgetEnvironment(); err != nil {
 			return nil, err
 		}
@@ -32,7 +32,7 @@ func defineRemote[Request any](app *cmdutil.App, run func(context.Context, admin
 		}
 		return show(t.Out, *result)
 	}
-	return cmdutil.Define(app, method, render, cmdutil.Options{Offline: true}, cmd)
+	return cmdutil.Define(app, do, render, cmdutil.Options{Offline: true}, cmd)
 }
 
 func newDeploy(app *cmdutil.App) *cobra.Command {

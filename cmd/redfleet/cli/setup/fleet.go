@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/admin/uninstall"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
@@ -25,7 +26,7 @@ func newFleet(app *cmdutil.App) *cobra.Command {
 }
 
 func newFleetMigrate(app *cmdutil.App) *cobra.Command {
-	cmd := cmdutil.Define(app, (*admin.Client).FleetMigrate, printMigration, cmdutil.Options{}, &cobra.Command{
+	cmd := cmdutil.Define(app, spec.FleetMigrate, printMigration, cmdutil.Options{}, &cobra.Command{
 		Use:   "migrate FLEET",
 		Short: "Store the spec as one record per group, for large fleets",
 		Long: `By default, the spec is one Consul record, which holds about 1,000 groups. This command stores one record per group
@@ -44,7 +45,7 @@ Exit codes: 0 migrated, or nothing to do · 1 refused · 2 not confirmed · 5 th
 	return cmd
 }
 
-func printMigration(t *cmdutil.Terminal, m *admin.Migration) error {
+func printMigration(t *cmdutil.Terminal, m *spec.Migration) error {
 	form, when := "as a single record", "already; nothing to change"
 	if m.ByGroup {
 		form = "per group"

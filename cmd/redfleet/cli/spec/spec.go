@@ -9,7 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/data"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/cmdutil"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/security"
 	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
@@ -36,7 +37,7 @@ func newSpec(app *cmdutil.App) *cobra.Command {
 }
 
 func newCheck(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).SpecCheck, printCheck, cmdutil.Options{Offline: true}, &cobra.Command{
+	return cmdutil.Define(app, spec.Check, printCheck, cmdutil.Options{Offline: true}, &cobra.Command{
 		Use:   "check FILE",
 		Short: "Validate a spec file offline, without changing anything",
 		Long: `Validates a spec on this host, without Consul: keys, types, names, ports, sentinels and quorum, and password files.
@@ -50,7 +51,7 @@ Exit codes: 0 the spec is valid (there may be warnings) · 1 the spec is invalid
 	})
 }
 
-func printCheck(t *cmdutil.Terminal, r *admin.SpecCheck) error {
+func printCheck(t *cmdutil.Terminal, r *spec.SpecCheck) error {
 	var engines string
 	if !r.Valid {
 		return nil
@@ -61,7 +62,7 @@ func printCheck(t *cmdutil.Terminal, r *admin.SpecCheck) error {
 }
 
 func newShow(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).SpecShow, printSpec, cmdutil.Options{}, &cobra.Command{
+	return cmdutil.Define(app, spec.Show, printSpec, cmdutil.Options{}, &cobra.Command{
 		Use:   "show [REVISION]",
 		Short: "Print the current spec or an earlier revision, in the format for redfleet apply",
 		Long: `Prints the current spec, including all defaults. Applying the output changes nothing. Passwords from files stay
@@ -82,7 +83,7 @@ func printSpec(t *cmdutil.Terminal, spec *fleet.Spec) error {
 }
 
 func newHistory(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).SpecHistory, printHistory, cmdutil.Options{}, &cobra.Command{
+	return cmdutil.Define(app, spec.History, printHistory, cmdutil.Options{}, &cobra.Command{
 		Use:   "history",
 		Short: "List the revisions of the spec: who changed what, and when",
 		Long: fmt.Sprintf(`Every command that changes the spec creates a revision, and the last %d are kept. The last line is the current spec.
@@ -92,12 +93,12 @@ A revision without an author or time was written without a history entry, for ex
 	})
 }
 
-func printHistory(t *cmdutil.Terminal, h *admin.SpecHistory) error {
+func printHistory(t *cmdutil.Terminal, h *spec.SpecHistory) error {
 	return view.Revisions(t.Out, h.Revisions, time.Local, t.Style())
 }
 
 func newDiff(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).SpecDiff, printDiff, cmdutil.Options{}, &cobra.Command{
+	return cmdutil.Define(app, spec.Diff, printDiff, cmdutil.Options{}, &cobra.Command{
 		Use:   "diff [FROM [TO]]",
 		Short: "Show the differences between two spec revisions",
 		Long: `Compares two revisions key by key, as written. TO defaults to the current revision, and FROM to the previous one.
@@ -108,12 +109,12 @@ To preview the changes in a file, use redfleet plan.`,
 	})
 }
 
-func printDiff(t *cmdutil.Terminal, d *admin.SpecDiff) error {
+func printDiff(t *cmdutil.Terminal, d *spec.SpecDiff) error {
 	return errors.Join(t.Printf("from revision %d to %d\n", d.From, d.To), view.Diff(t.Out, d.Lines, t.Style()))
 }
 
 func newRevert(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).SpecRevert, printApplied, cmdutil.Options{Key: true, TextInAPI: true}, &cobra.Command{
+	return cmdutil.Define(app, spec.Revert, printApplied, cmdutil.Options{Key: true, TextInAPI: true}, &cobra.Command{
 		Use:   "revert [REVISION]",
 		Short: "Roll back to an earlier spec revision",
 		Long: `Prompts for confirmation, then applies a revision (by default the previous one) as redfleet apply would. The rollback
@@ -130,7 +131,7 @@ Exit codes: the same as for redfleet apply.`,
 }
 
 func newPlan(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).Plan, cmdutil.Table(view.Changes), cmdutil.Options{Key: true}, &cobra.Command{
+	return cmdutil.Define(app, spec.Plan, cmdutil.Table(view.Changes), cmdutil.Options{Key: true}, &cobra.Command{
 		Use:   "plan FILE",
 		Short: "Preview the changes that applying a spec would make (dry run)",
 		Long: `Compares a spec with the running fleet, and prints each difference with its effect on clients:
@@ -154,7 +155,7 @@ Exit codes: 0 the spec can be applied, or there are no changes · 1 refused · 6
 }
 
 func newApply(app *cmdutil.App) *cobra.Command {
-	return cmdutil.Define(app, (*admin.Client).Apply, printApplied, cmdutil.Options{Key: true, TextInAPI: true}, &cobra.Command{
+	return cmdutil.Define(app, spec.Apply, printApplied, cmdutil.Options{Key: true, TextInAPI: true}, &cobra.Command{
 		Use:   "apply FILE|PLAN",
 		Short: "Apply a spec or a saved plan to a fleet",
 		Long: `Validates a spec like "redfleet spec check", shows the plan and writes the spec to Consul. The coordinator then carries
@@ -201,7 +202,7 @@ plan was saved · 6 Consul is unreachable.`,
 	})
 }
 
-func printApplied(t *cmdutil.Terminal, r *admin.ApplyResult) error {
+func printApplied(t *cmdutil.Terminal, r *spec.ApplyResult) error {
 	switch {
 	case r.Verified:
 		return t.Printf("fleet %s is verified: %s\n", r.Fleet, strings.Join(r.Groups, ", "))
@@ -221,8 +222,8 @@ func newGroup(app *cmdutil.App) *cobra.Command {
 }
 
 func newGroupReopen(app *cmdutil.App) *cobra.Command {
-	render := func(t *cmdutil.Terminal, r *admin.ReopenResult) error { return t.Lines(r.Outcome) }
-	return cmdutil.Define(app, (*admin.Client).GroupReopen, render, cmdutil.Options{}, &cobra.Command{
+	render := func(t *cmdutil.Terminal, r *data.ReopenResult) error { return t.Lines(r.Outcome) }
+	return cmdutil.Define(app, data.GroupReopen, render, cmdutil.Options{}, &cobra.Command{
 		Use:   "reopen GROUP",
 		Short: "Make a group accept writes again after its cutover to another group",
 		Long: `Undoes redfleet import --cut-over between two groups of this fleet. The group has the data that it had at the cutover:
@@ -240,7 +241,7 @@ or server has not confirmed yet; the coordinator continues.`,
 
 func newGroupRemove(app *cmdutil.App) *cobra.Command {
 	render := func(t *cmdutil.Terminal, r *removal.Removal) error { return t.Lines(r.Outcome) }
-	return cmdutil.Define(app, (*admin.Client).GroupRemove, render, cmdutil.Options{}, &cobra.Command{
+	return cmdutil.Define(app, spec.GroupRemove, render, cmdutil.Options{}, &cobra.Command{
 		Use:   "remove GROUP",
 		Short: "Stop a group and remove it from the fleet, keeping its data files",
 		Long: `Stops all instances of a group, sentinels and replicas first and the master last, and removes the group from the Consul
@@ -262,8 +263,8 @@ Exit codes: 0 submitted (with --wait, completed) · 1 refused · 2 not confirmed
 }
 
 func newGroupPurge(app *cmdutil.App) *cobra.Command {
-	render := func(t *cmdutil.Terminal, r *admin.PurgeResult) error { return t.Lines(r.Outcome) }
-	return cmdutil.Define(app, (*admin.Client).GroupPurge, render, cmdutil.Options{}, &cobra.Command{
+	render := func(t *cmdutil.Terminal, r *spec.PurgeResult) error { return t.Lines(r.Outcome) }
+	return cmdutil.Define(app, spec.GroupPurge, render, cmdutil.Options{}, &cobra.Command{
 		Use:   "purge GROUP",
 		Short: "Delete the data files of a removed group",
 		Long: `Deletes the data directories of a group that was removed with redfleet group remove. This cannot be undone. The command

@@ -9,13 +9,13 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/internal/ha/traffic"
 	"github.com/redfleet/redfleet/internal/text"
 )
 
 // BusiestClients writes what is missing, the busiest clients and the hottest keys. Unprintable names are already quoted.
-func BusiestClients(w io.Writer, list admin.ClientList, s Style) error {
+func BusiestClients(w io.Writer, list inspect.ClientList, s Style) error {
 	var text string
 	for _, m := range list.Missing {
 		what := "the clients of " + m.Source() + " are missing: "

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/text"
 )
@@ -17,7 +17,7 @@ import (
 const maxComparedKeys = 20
 
 // Comparison writes the counts for each replica, the keys that differ or were not compared, and a summary.
-func Comparison(w io.Writer, c admin.Comparison, s Style) error {
+func Comparison(w io.Writer, c inspect.Comparison, s Style) error {
 	if len(c.Replicas) == 0 {
 		return writeLines(w, "", "group "+c.Group+" has no replica to compare")
 	}
@@ -48,7 +48,7 @@ func Comparison(w io.Writer, c admin.Comparison, s Style) error {
 	if c.SlotsMoved {
 		summary += "\n" + s.warn("warning: slots were moving, so some of their keys may not have been compared")
 	}
-	repaired := slices.ContainsFunc(c.Replicas, func(r admin.ReplicaComparison) bool { return r.Repaired })
+	repaired := slices.ContainsFunc(c.Replicas, func(r inspect.ReplicaComparison) bool { return r.Repaired })
 	if warning := c.Agreement(); warning != "" && !repaired {
 		summary += "\n" + s.warn("warning: "+warning)
 	}
@@ -56,7 +56,7 @@ func Comparison(w io.Writer, c admin.Comparison, s Style) error {
 }
 
 // comparisonSummary returns the totals, with what was not compared.
-func comparisonSummary(c admin.Comparison) string {
+func comparisonSummary(c inspect.Comparison) string {
 	var skipped int64
 	var incomplete int
 	byMaster := map[fleet.Addr]int64{} // the replicas of one master mostly skip the same keys
@@ -80,7 +80,7 @@ func comparisonSummary(c admin.Comparison) string {
 	return fmt.Sprintf("Compared %s in %.1f s: %s%s", keys, c.Seconds, text.Count(int(c.Differences), "difference"), rest)
 }
 
-func comparedKeys(r admin.ReplicaComparison) (lines []string) {
+func comparedKeys(r inspect.ReplicaComparison) (lines []string) {
 	if r.Problem != "" {
 		lines = append(lines, "not compared completely: "+r.Problem)
 	}

@@ -11,6 +11,10 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/data"
+	"github.com/redfleet/redfleet/admin/ops"
+	"github.com/redfleet/redfleet/admin/security"
+	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/coordinator/operation/removal"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
@@ -25,37 +29,37 @@ func Preview(w io.Writer, preview admin.Preview, s Style) (err error) {
 		if _, err = fmt.Fprintln(w, p); p.Operation.Kind == fleet.OperationRemove {
 			_, err = fmt.Fprintln(w, "remove the group from your spec file too, or the next apply will recreate it")
 		}
-	case admin.ApplyPreview:
+	case spec.ApplyPreview:
 		if p.Changes {
 			return errors.Join(Plan(w, p.Fleet, p.Plan, p.InitialMasters, s), Placement(w, p.Placement, s), levels(w, p.Levels))
 		}
 		_, err = fmt.Fprintf(w, "fleet %s already has this spec; nothing to change\n", p.Fleet)
-	case admin.NodeRemovalPreview:
+	case ops.NodeRemovalPreview:
 		err = Replacement(w, p.Plan, s)
 		for _, cluster := range p.Clusters {
 			err = errors.Join(err, Scaling(w, cluster, nil, s))
 		}
-	case admin.GroupRemovalPreview:
+	case spec.GroupRemovalPreview:
 		err = Removal(w, p.Removal, s)
-	case admin.ScalingResult:
+	case ops.ScalingResult:
 		err = Scaling(w, p.Plan, describeShares(p.Shares), s)
-	case admin.AdoptResult:
+	case data.AdoptResult:
 		err = adoptionPreview(w, p, s)
 	}
 	return err
 }
 
-func describeShares(shares []admin.ShardShare) func(shard int) string {
+func describeShares(shares []ops.ShardShare) func(shard int) string {
 	if shares == nil {
 		return nil
 	}
 	return func(shard int) string {
-		s := shares[slices.IndexFunc(shares, func(s admin.ShardShare) bool { return s.Shard == shard })]
+		s := shares[slices.IndexFunc(shares, func(s ops.ShardShare) bool { return s.Shard == shard })]
 		return fmt.Sprintf("%s %.0f %% → %.0f %%", s.Of, 100*s.Now, 100*s.Then)
 	}
 }
 
-func adoptionPreview(w io.Writer, p admin.AdoptResult, s Style) (err error) {
+func adoptionPreview(w io.Writer, p data.AdoptResult, s Style) (err error) {
 	switch {
 	case p.Submitted && p.Shared != nil:
 		_, err = fmt.Fprintf(w, "confirmed; follow it with: redfleet operations --fleet %s --watch\n", p.Fleet)
@@ -77,7 +81,7 @@ func adoptionPreview(w io.Writer, p admin.AdoptResult, s Style) (err error) {
 }
 
 // Users writes the ACL users as a table.
-func Users(w io.Writer, users []admin.User, s Style) error {
+func Users(w io.Writer, users []security.User, s Style) error {
 	if len(users) == 0 {
 		return writeLines(w, "", "no users; add one with [[group.user]] in the spec")
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/security"
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
 )
 
@@ -17,7 +17,7 @@ func NoACLs(fleet string) string {
 }
 
 // Roles writes the tokens that have a role.
-func Roles(w io.Writer, list admin.RoleList, s Style) error {
+func Roles(w io.Writer, list security.RoleList, s Style) error {
 	if !list.ACL {
 		return writeLines(w, "", NoACLs(list.Fleet))
 	}

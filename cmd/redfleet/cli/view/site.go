@@ -7,12 +7,12 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/ops"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // SiteStatus writes d as text.
-func SiteStatus(w io.Writer, d admin.SiteStatus, s Style) error {
+func SiteStatus(w io.Writer, d ops.SiteStatus, s Style) error {
 	head := fmt.Sprintf("%s/%s  %s in epoch %d\n%s", d.Fleet, s.bold(d.Group), s.greenIf(d.State == fleet.SiteActive || d.State == fleet.SiteStandby, string(d.State)),
 		d.Epoch, paragraph(d.Reason, s.remainingWidth(0)))
 	if err := writeLines(w, "", head); err != nil {
@@ -55,7 +55,7 @@ func SiteStatus(w io.Writer, d admin.SiteStatus, s Style) error {
 	return nil
 }
 
-func siteRole(v admin.SiteServer, s Style) string {
+func siteRole(v ops.SiteServer, s Style) string {
 	switch {
 	case v.Role == string(fleet.RoleMaster):
 		return v.Role

@@ -13,12 +13,12 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/internal/ha/stats"
 )
 
 // Top writes one line per group or, for a single group, its history, servers and slow log.
-func Top(w io.Writer, top admin.Top, zone *time.Location, s Style) error {
+func Top(w io.Writer, top inspect.Top, zone *time.Location, s Style) error {
 	at := "  " + s.dim(top.At.In(zone).Format(time.TimeOnly))
 	switch {
 	case len(top.Groups) == 0:

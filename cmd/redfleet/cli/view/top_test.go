@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/stats"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
@@ -58,7 +58,7 @@ main on n2: the agent is offline
 `: {g, {Name: "busy", Total: &stats.Figures{Commands: 9999}}},
 	} {
 		var got strings.Builder
-		errtest.Must(t, Top(&got, admin.Top{Fleet: "shop", At: now, Groups: groups}, time.UTC, Style{}))
+		errtest.Must(t, Top(&got, inspect.Top{Fleet: "shop", At: now, Groups: groups}, time.UTC, Style{}))
 		if diff := cmp.Diff(want, got.String()); diff != "" {
 			t.Error(diff)
 		}

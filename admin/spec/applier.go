@@ -1,0 +1,399 @@
+package spec
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/speccheck"
+	"github.com/redfleet/redfleet/agent/directives"
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/internal/config/placement"
+	"github.com/redfleet/redfleet/internal/config/revisions"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/redis/engine"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// applier holds the state of apply, or of a command that plans the same way.
+type applier struct {
+	s       *admin.Session
+	options ApplyOptions
+	// asked holds the options that are stored in a saved plan.
+	asked specdiff.Asked
+	where speccheck.Options
+	// unseen is set if the spec is not from the operator's own file.
+	unseen bool
+	// restored is Planner.Restored.
+	restored string
+	// chosen has the levels of the new groups whose spec names none.
+	chosen []fleet.LevelChoice
+	// newFleetWarning is reported if the spec creates the fleet.
+	newFleetWarning string
+	creation        admin.FleetCreation
+	// editor is set once the fleet is read; failed is the read error.
+	*admin.Editor
+	failed error
+}
+
+func newApplier(s *admin.Session, o ApplyOptions) *applier {
+	return &applier{s: s, options: o,
+		where: speccheck.Options{RedisServer: o.RedisServer, ValkeyServer: o.ValkeyServer, Host: s.EnginePaths,
+			Files: s.Files, Find: s.FindEngine},
+		asked: specdiff.Asked{InitialMaster: o.InitialMaster, Settings: o.Settings, Rollout: o.Rollout(s),
+			Without: o.Without, EndClearClients: o.EndClearClients}}
+}
+
+// specPlan is the result of planning a spec.
+type specPlan struct {
+	specdiff.Plan
+	initial map[string]string
+	// record is what apply would write. It is zero if anything is refused.
+	record fleet.SpecRecord
+	saved  specdiff.Saved
+}
+
+// open reads the named fleet, or the default fleet, once for both validation and the write.
+func (a *applier) open(ctx context.Context, name string) error {
+	if a.Editor == nil && a.failed == nil {
+		a.s.Fleet = name
+		a.Editor, a.failed = a.s.Edit(ctx)
+	}
+	return a.failed
+}
+
+// checkSpec parses and validates a spec. Problems are rechecked against the live fleet if Consul is
+// reachable: settings already in use are not errors, and the nodes may have a different engine.
+func (a *applier) checkSpec(ctx context.Context, source string, text []byte) (fleet.Spec, error) {
+	if err := a.checkGroupAdminFirst(ctx, source, text); err != nil {
+		return fleet.Spec{}, err
+	}
+	a.where.Fallback = func(ctx context.Context, name, _ string) (engine.Engine, error) {
+		spec, _, _ := specfile.ParseSpec(source, text) // an engine is only needed for a valid spec
+		return a.findOnNodes(ctx, spec.Fleet.Name, name)
+	}
+	a.where.Levels = func(spec fleet.Spec, unnamed []string) (map[string]speccheck.Level, error) {
+		return a.findLevels(ctx, spec, unnamed)
+	}
+	r, err := speccheck.Text(ctx, source, text, a.where)
+	if err != nil {
+		return r.Spec, err
+	}
+	name := r.Spec.Fleet.Name
+	if len(r.Spec.Groups) == 1 {
+		a.s.Group = r.Spec.Groups[0].Name
+	}
+	if name != "" && (!r.OK() || len(r.Asked) > 0) && a.open(ctx, name) == nil {
+		r.ForRunningFleet(a.Records)
+	}
+	if a.s.IsGroupScoped() { // a group admin's spec cannot change the password, so the file is optional
+		r.Errors = slices.DeleteFunc(r.Errors, func(p fleet.Problem) bool { return strings.HasSuffix(p.Path, "password.file") })
+	}
+	if r.Stopped && r.OK() { // checking stopped at errors that were then dismissed
+		a.where.Exhaustive = true
+		return a.checkSpec(ctx, source, text)
+	}
+	reportProblems(a.s, source, r)
+	if !r.OK() {
+		return r.Spec, &admin.InvalidSpecError{Source: source, Problems: specfile.FormatAll(source, r.Errors)}
+	}
+	if a.newFleetWarning, err = a.s.Target.CheckSpecFleet(name, source); err != nil {
+		return r.Spec, err
+	}
+	return r.Spec, a.open(ctx, name)
+}
+
+// findOnNodes returns the engine of a node whose agent has the fleet key, as a coordinator's node does.
+func (a *applier) findOnNodes(ctx context.Context, fleetName, name string) (engine.Engine, error) {
+	if err := a.open(ctx, fleetName); err != nil {
+		return engine.Engine{}, err
+	}
+	key, err := a.s.SealingKey(ctx, a.Records)
+	if err != nil {
+		return engine.Engine{}, fmt.Errorf("asking a node instead needs the fleet key: %w", err)
+	}
+	var agents []string
+	for _, node := range slices.Sorted(maps.Keys(a.Records.Reports)) {
+		if r := a.Records.Reports[node]; r.Alive && !r.Report.OwnKey && a.Records.WhyUnresponsive(node) == "" {
+			agents = append(agents, r.Report.HTTPAddress())
+		}
+	}
+	return directives.FinderVia(a.s.Dialer, key, agents)(ctx, name, "")
+}
+
+// plan compares the spec in text with the fleet.
+func (a *applier) plan(ctx context.Context, source string, text []byte) (p specPlan, err error) {
+	if err := admin.CheckRollout(a.asked.Rollout); err != nil {
+		return p, err
+	}
+	next, err := a.checkSpec(ctx, source, text)
+	if err != nil {
+		return p, err
+	}
+	if !a.s.IsGroupScoped() { // a group's records may omit the agents' versions
+		if err := admin.RequireSupportedDaemons(a.Records); err != nil {
+			return p, fmt.Errorf("nothing was changed: %w", err)
+		}
+	}
+	next, choices, err := placeGroups(next, a.Records)
+	if err != nil {
+		return p, err
+	}
+	now, unlisted, err := a.withoutUnlisted(next)
+	if err != nil {
+		return p, err
+	}
+	if err := a.checkNames(next, now); err != nil {
+		return p, err
+	}
+	if halt := fleetstatus.WhyHalted(now); now.Control == nil && halt != "" {
+		return p, fmt.Errorf("nothing was changed: %s", halt)
+	}
+	if a.s.IsGroupScoped() {
+		if err := checkGroupAdminChange(specdiff.InUse(next, now, specfile.NamingSentinels(text)).Groups[0], now); err != nil {
+			return p, err
+		}
+	} else if err := a.passwordsInUse(ctx, next, now); err != nil {
+		return p, err
+	}
+	next = specdiff.InUse(next, now, specfile.NamingSentinels(text))
+	if p.initial, err = specdiff.InitialMasters(a.asked.InitialMaster, next, now); err != nil {
+		return p, admin.WithCode(admin.ExitUsage, err)
+	}
+	for _, g := range next.Groups {
+		for _, text := range append(now.EngineWarnings(g), now.PreferenceWarnings(g)...) {
+			a.s.Progressf("warning: group %s: %s", g.Name, text)
+		}
+	}
+	for _, text := range append(now.ProxyWarnings(next), inheritedAddressWarnings(now, next)...) {
+		a.s.Progressf("warning: %s", text)
+	}
+	if err := ctx.Err(); err != nil {
+		return p, err
+	}
+	engines := a.where.Engines()
+	key := func() (secret.Key, error) { return a.s.SealingKey(ctx, now) }
+	planner := Planner{Validator: engines.Validate, Usual: engines.Defaults, Key: key, Files: a.where.Files,
+		InUse: a.modulesInUse(ctx, engines), Restored: a.restored}
+	if p.Plan, err = planner.Plan(ctx, next, now, a.asked); err != nil {
+		return p, err
+	}
+	if err := checkAgentVersions(p.Plan, now); err != nil {
+		return p, err
+	}
+	p.RefuseSynchronous(now, next, a.lacksProxy)
+	for _, text := range p.MemoryWarnings(now, next) {
+		a.s.Progressf("warning: %s", text)
+	}
+	for _, scale := range p.Scale {
+		if scale.Does.Slots > 0 {
+			for _, text := range IndexWarnings(ctx, a.s, now, scale.Group) {
+				a.s.Progressf("warning: %s", text)
+			}
+		}
+	}
+	for _, r := range p.Reshape {
+		if replace.ClosesSentinels(r.Was, r.Group) {
+			a.s.Progressf("warning: %s", closingWarning(ctx, a.s, now, r.Was))
+		}
+	}
+	for _, l := range p.UserLines("") {
+		if l.Destructive && l.Key == specdiff.OpenDefaultKey {
+			a.s.Progressf("warning: %s", defaultUserWarning(ctx, a.s, now, l.Group))
+		}
+	}
+	changes := false
+	if len(p.Refused) == 0 {
+		if p.record, changes, err = specdiff.Record(now.Spec, next, p.Plan, p.initial, key); err != nil {
+			return p, err
+		}
+		if err := a.sealUsers(ctx, &p, key); err != nil {
+			return p, err
+		}
+		keepGroups(&p.record, a.Records.Spec, unlisted)
+	}
+	text, err = specfile.SpecText(next)
+	a.asked.Spec = string(text)
+	p.saved = specdiff.Save(a.s.Fleet, p.Plan, now, p.initial, a.asked, changes)
+	p.saved.Placement, p.saved.Levels = choices, a.chosen
+	if len(p.saved.Lines) > 0 && !a.unseen {
+		p.saved.Undoes = a.warnOfOutdatedFile(ctx, next)
+	}
+	return p, err
+}
+
+// lacksProxy returns why a synchronous group would have no proxy, or "". A group admin cannot see the proxies, so the
+// coordinator checks them.
+func (a *applier) lacksProxy(now fleet.State, g fleet.GroupSpec) string {
+	if a.s.StartsProxies || a.s.IsGroupScoped() {
+		return ""
+	}
+	return specdiff.LacksProxy(now, g)
+}
+
+// checkAgentVersions refuses to create or reshape a group with a setting that one of its agents is too old for.
+func checkAgentVersions(p specdiff.Plan, now fleet.State) error {
+	groups := slices.Concat(p.Make, p.Remake)
+	for _, r := range p.Reshape {
+		groups = append(groups, r.Group)
+	}
+	for _, g := range groups {
+		for _, node := range g.Nodes {
+			if r, reports := now.Reports[node]; reports && r.Problem == "" {
+				if why := g.WhyTooOld(r.Report); why != "" {
+					return fmt.Errorf("group %q: %s", g.Name, why)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// warnOfOutdatedFile prints and returns the earlier changes that a spec would undo.
+func (a *applier) warnOfOutdatedFile(ctx context.Context, next fleet.Spec) []string {
+	var history []revisions.Revision
+	if !a.s.IsGroupScoped() && a.Records.Spec != nil {
+		history, _ = loadRevisions(ctx, a.Editor) // a token with an older policy cannot read it; the groups' records still name removed nodes
+	}
+	undone := revisions.Undone(history, a.Records, next)
+	for _, text := range undone {
+		a.s.Progressf("warning: %s", text)
+	}
+	if len(undone) > 0 {
+		a.s.UI.Progress("If that is not intended, the file is out of date. " +
+			"redfleet spec history lists the revisions, and redfleet spec show REVISION prints one.")
+	}
+	return undone
+}
+
+// sealUsers encrypts the users' passwords. It is skipped for a group admin, who has no key and
+// cannot change users.
+func (a *applier) sealUsers(ctx context.Context, p *specPlan, key specdiff.Key) error {
+	if a.s.IsGroupScoped() {
+		p.Users = nil
+		return nil
+	}
+	return p.EncryptUserPasswords(&p.record, a.Records, key, func(group string) (fleet.Secret, error) { return a.ServingSecret(ctx, group) })
+}
+
+// passwordsInUse adds generated or rotated passwords, encrypted, to now.Spec for the groups that
+// name a password file in next. The file must hold the same password.
+func (a *applier) passwordsInUse(ctx context.Context, next fleet.Spec, now fleet.State) error {
+	for _, g := range next.Groups {
+		if g.Password.File == "" || now.Spec == nil || now.Groups[g.Name].Phase != fleet.PhaseServing {
+			continue
+		}
+		if neverRotated := now.Groups[g.Name].CredentialsVersion < 2; neverRotated && now.Spec.Passwords[g.Name] != "" {
+			continue
+		}
+		at := fleet.KeysOf(next.Fleet.Name).Secret(g.Name)
+		entry, found, err := a.s.Consul.Get(ctx, at)
+		if err != nil {
+			return err
+		}
+		if !found {
+			continue
+		}
+		rec, err := records.Decode[fleet.Secret](at, entry.Value)
+		if err != nil {
+			return err
+		}
+		if now.Spec.Passwords == nil {
+			now.Spec.Passwords = map[string]string{}
+		}
+		now.Spec.Passwords[g.Name] = rec.Sealed
+	}
+	return nil
+}
+
+// checkNames rejects flags that name an unknown group or node, which would otherwise be ignored
+// silently.
+func (a *applier) checkNames(next fleet.Spec, now fleet.State) error {
+	var names []string
+	for _, g := range next.Groups {
+		names = append(names, g.Name)
+	}
+	for _, name := range a.asked.Settings {
+		if !slices.Contains(names, name) {
+			return admin.Usagef("--settings %s: the spec has no group %q%s", name, name, admin.DidYouMean(name, names))
+		}
+		if rec, recorded := now.Groups[name]; recorded && rec.Phase != fleet.PhaseServing {
+			return fmt.Errorf("--settings %s: the group is not serving yet, and its servers will get their settings from the spec; nothing was changed", name)
+		}
+	}
+	for _, node := range a.asked.Without {
+		if !slices.Contains(now.KnownNodes(), node) {
+			return admin.Usagef("--without: the fleet has no node %q%s", node, admin.DidYouMean(node, now.KnownNodes()))
+		}
+	}
+	if now.Spec != nil {
+		for _, g := range now.Spec.Spec.Groups {
+			names = append(names, g.Name)
+		}
+	}
+	for _, name := range a.options.Remake {
+		if !slices.Contains(names, name) {
+			return admin.Usagef("--remake %s: there is no group %q%s", name, name, admin.DidYouMean(name, names))
+		}
+	}
+	return nil
+}
+
+// placeGroups resolves automatic placement, so that every group lists its nodes.
+func placeGroups(s fleet.Spec, now fleet.State) (fleet.Spec, []fleet.Choice, error) {
+	s, choices, err := placement.Spec(s, now, func(group string) string {
+		if master := assess.Group(now, group).Master; master != nil {
+			return master.Node
+		}
+		return ""
+	})
+	if err != nil {
+		return s, nil, fmt.Errorf("nothing was changed: %w", err)
+	}
+	return s, choices, nil
+}
+
+// checkGroupAdminChange rejects changes that the coordinator would deny a group admin.
+func checkGroupAdminChange(next fleet.GroupSpec, now fleet.State) error {
+	if now.Spec == nil || len(now.Spec.Spec.Groups) == 0 || now.Groups[next.Name].Phase != fleet.PhaseServing {
+		return fmt.Errorf("nothing was changed: group %s is not serving yet, so changing its spec needs the role admin in the whole fleet", next.Name)
+	}
+	if why := specdiff.BeyondGroup(now.Spec.Spec.Groups[0], next); len(why) > 0 {
+		return fmt.Errorf("nothing was changed: %s; create such a token with: %s", strings.Join(why, "; "), admin.TokenCommand(rbac.Admin, ""))
+	}
+	return nil
+}
+
+// checkGroupAdminFirst checks a group admin's API call first, so that directives outside that role never
+// reach the coordinator's engine for validation.
+func (a *applier) checkGroupAdminFirst(ctx context.Context, source string, text []byte) error {
+	remote := a.s.Caller.Remote
+	if remote == nil || remote.Holder.Fleet == rbac.Admin {
+		return nil
+	}
+	spec, _, err := specfile.ParseSpec(source, text)
+	if err != nil {
+		return nil //nolint:nilerr // the spec check reports it without running an engine
+	}
+	if len(spec.Groups) != 1 || remote.Holder.In(spec.Groups[0].Name) != rbac.Admin {
+		return cmp.Or(a.s.Connect(), a.s.NeedsFleetRole(remote.Holder))
+	}
+	a.s.Group = spec.Groups[0].Name
+	if err := a.open(ctx, spec.Fleet.Name); err != nil {
+		return err
+	}
+	if a.Records.Spec != nil {
+		spec = spec.WithKeptLevels(a.Records.Spec.Spec, specfile.OmittingDurability(text))
+	}
+	return checkGroupAdminChange(specdiff.InUse(spec, a.Records, specfile.NamingSentinels(text)).Groups[0], a.Records)
+}
