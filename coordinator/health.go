@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation/drain"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // healthTracker turns changes in the health of nodes and groups into events, one for each change.
@@ -68,7 +69,7 @@ func (h *healthTracker) update(state fleet.State, now time.Time) []fleet.Event {
 func (h *healthTracker) nodeEvents(state fleet.State, now time.Time) (events []fleet.Event) {
 	maps.DeleteFunc(h.offline, func(node string, _ bool) bool { return len(drain.GroupsOn(state, node)) == 0 })
 	for _, node := range slices.Sorted(maps.Keys(state.Reports)) {
-		if assess.IsOnline(state, node) != h.offline[node] {
+		if health.IsOnline(state, node) != h.offline[node] {
 			continue
 		}
 		groups := drain.GroupsOn(state, node)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/text"
 )
 
@@ -63,7 +64,7 @@ func orphan(state fleet.State, name string) fleet.Assessment {
 		nodes = append(nodes, node)
 		oldest.relyOn(&member{found: true, rec: r, at: capAtNow(r.Report.At, state.Now)})
 		for _, i := range here {
-			addOrphan(&a, node, r.Alive && state.WhyUnresponsive(node) == "", i)
+			addOrphan(&a, node, health.IsOnline(state, node), i)
 		}
 	}
 	// After Consul has lost its data, a replica's agent may report before the master's.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // ProblemKind classifies a trouble. Its alert is named "Redfleet" + Kind.
@@ -152,7 +153,7 @@ func halted(state fleet.State, open []fleet.Operation, found []Problem) (out []P
 
 // IsOnline reports whether a node's agent is online.
 func IsOnline(state fleet.State, node string) bool {
-	return state.Reports[node].Alive && state.WhyUnresponsive(node) == ""
+	return health.IsOnline(state, node)
 }
 
 // Expected reports whether a proxy should be running: it was not stopped, and the node of the same
@@ -161,5 +162,5 @@ func Expected(state fleet.State, p fleet.ProxyStatus) bool {
 	if p.State == string(fleet.ProxyStopped) || p.State == string(fleet.ProxyLeaving) {
 		return false
 	}
-	return len(state.Goals[p.Name].Instances) == 0 || IsOnline(state, p.Name) && !state.Drained(p.Name)
+	return len(state.Goals[p.Name].Instances) == 0 || health.IsOnline(state, p.Name) && !state.Drained(p.Name)
 }

@@ -44,7 +44,7 @@ func (g *group) at(kind ProblemKind, i *health.Instance) Problem {
 // reportingServers returns the running servers with current reports, including those that answer with an error.
 func (g *group) reportingServers() []*health.Instance {
 	return slices.DeleteFunc(slices.Clone(g.now.Servers), func(i *health.Instance) bool {
-		return !IsOnline(g.state, i.Node) || !i.Up && (i.ErrorReply == "" || i.Report.Redis == nil)
+		return !health.IsOnline(g.state, i.Node) || !i.Up && (i.ErrorReply == "" || i.Report.Redis == nil)
 	})
 }
 
@@ -86,7 +86,7 @@ func (g *group) quorumLost() (out []Problem) {
 
 // isJoining reports whether i is being added and has not run yet.
 func (g *group) isJoining(i *health.Instance) bool {
-	return g.work.open && IsOnline(g.state, i.Node) && (i.Report == nil || i.Report.State == fleet.Absent || i.Report.State == fleet.Prepared)
+	return g.work.open && health.IsOnline(g.state, i.Node) && (i.Report == nil || i.Report.State == fleet.Absent || i.Report.State == fleet.Prepared)
 }
 
 // storage returns persistence and memory troubles, which nothing else explains.
@@ -120,7 +120,7 @@ func (g *group) members() (out []Problem) {
 		gone := Problem{Kind: NodeGone, Group: g.a.Name, Node: i.Node}
 		switch {
 		case slices.Contains(g.work.away, i.Node), slices.Contains(out, gone):
-		case !IsOnline(g.state, i.Node):
+		case !health.IsOnline(g.state, i.Node):
 			out = append(out, gone)
 		case slices.Contains(g.work.restarted, i.Node), g.isJoining(i):
 		default:

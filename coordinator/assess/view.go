@@ -95,9 +95,9 @@ func newView(state fleet.State, g fleet.GroupSpec) *view {
 func (v *view) member(node string, kind fleet.Kind, port int) *member {
 	m := &member{node: node, kind: kind, id: fleet.NewInstanceID(kind, v.g.Name, port)}
 	m.rec, m.found = v.fleetState.Reports[node]
-	m.inst = m.rec.Report.Instance(m.id)
+	seen := health.Observe(v.fleetState, node, m.id)
+	m.inst, m.silence = seen.Reported(), seen.Unresponsive // weighEvidence decides whether to trust the report
 	m.at = capAtNow(m.rec.Report.At, v.fleetState.Now)
-	m.silence = v.fleetState.WhyUnresponsive(node)
 	m.addr, m.myid = v.addressOf(m, port)
 	return m
 }

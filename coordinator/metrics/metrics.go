@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/snapshot"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
@@ -72,7 +73,7 @@ func writeFleet(s metrics.Samples, coordinator string, p *snapshot.Snapshot) {
 	}
 	for _, node := range state.KnownNodes() {
 		s := s.With("node", node)
-		s.Flag("redfleet_node_up", "1 if the node's agent is reporting.", assess.IsOnline(state, node))
+		s.Flag("redfleet_node_up", "1 if the node's agent is reporting.", health.IsOnline(state, node))
 		s.Flag("redfleet_node_drained", "1 if the node is drained.", state.Drained(node))
 	}
 	for _, op := range state.Operations {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/adopt"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // ruleAdopted marks a master that predates redfleet and was not elected. Only Sentinel changes it
@@ -57,8 +58,11 @@ func Unmoved(state fleet.State, group string) string {
 		return ""
 	}
 	for _, was := range rec.Adopted.Instances {
-		r, id := state.Reports[was.Node], fleet.NewInstanceID(was.Kind, group, was.Addr.Port)
-		if in := r.Report.Instance(id); !was.From.Moved && r.Alive && state.WhyUnresponsive(was.Node) == "" && (in == nil || in.Under != "") {
+		if was.From.Moved {
+			continue
+		}
+		id := fleet.NewInstanceID(was.Kind, group, was.Addr.Port)
+		if seen := health.Observe(state, was.Node, id); seen.Online() && (seen.Reported() == nil || seen.Last.Under != "") {
 			return fmt.Sprintf("%s on %s was adopted and still runs under %s; %s", id, was.Node, was.From.Unit, fleet.MoveAdvice(group))
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // offlineMemberTimeout is how long a group without a master waits for offline nodes after one returns at a
@@ -47,7 +48,7 @@ func currentInstance(state fleet.State, node string, inst fleet.InstanceGoal) *f
 // expected reports whether all reporting members use the addresses in inst, and the other members'
 // sentinels are too few to elect a master.
 func expected(state fleet.State, inst fleet.InstanceGoal) bool {
-	isOnline := func(m fleet.Member) bool { return state.Reports[m.Node].Alive && state.WhyUnresponsive(m.Node) == "" }
+	isOnline := func(m fleet.Member) bool { return health.IsOnline(state, m.Node) }
 	all, master := slices.Concat(inst.Servers, inst.Sentinels), false
 	if inst.Cluster != nil { // a replica of any shard could mistake inst for its master
 		all = nil

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // recertify lets one sentinel per group restart for a new certificate (promise one-at-a-time).
@@ -28,9 +29,8 @@ func recertify(goals map[string]*fleet.Goal, state fleet.State) {
 // while a sentinel is missing, the master is flagged down or another operation is running.
 func turnOf(state fleet.State, g *fleet.InstanceGoal) (node string) {
 	for _, m := range g.Sentinels {
-		r := state.Reports[m.Node]
-		seen := r.Report.Instance(g.ID)
-		if !r.Alive || state.WhyUnresponsive(m.Node) != "" || seen == nil || seen.Sentinel == nil || seen.Certificate == nil || strings.Contains(seen.Sentinel.MasterFlags, "down") {
+		seen := health.Observe(state, m.Node, g.ID).Current()
+		if seen == nil || seen.Sentinel == nil || seen.Certificate == nil || strings.Contains(seen.Sentinel.MasterFlags, "down") {
 			return ""
 		}
 		had := state.InstanceGoal(m.Node, g.Group, fleet.KindSentinel)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // withWritten records that a serving group has had data, which must be known after all of its disks are gone.
@@ -50,9 +51,8 @@ func allowEmptyStart(goals map[string]*fleet.Goal, state fleet.State, rec fleet.
 func rejoinSentinels(state fleet.State, g *fleet.InstanceGoal) (start *fleet.EmptyStart) {
 	running := 0
 	for _, m := range g.Sentinels {
-		node := state.Reports[m.Node]
-		r := node.Report.Instance(fleet.NewInstanceID(fleet.KindSentinel, g.Group, m.Addr.Port))
-		if node.Alive && state.WhyUnresponsive(m.Node) == "" && r != nil && r.Sentinel != nil {
+		r := health.Observe(state, m.Node, fleet.NewInstanceID(fleet.KindSentinel, g.Group, m.Addr.Port)).Current()
+		if r != nil && r.Sentinel != nil {
 			start = &fleet.EmptyStart{Master: r.Sentinel.Master}
 			running++
 		}

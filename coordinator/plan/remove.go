@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // Leaving maps each group being removed or recreated to its request. These groups get no election.
@@ -83,9 +84,10 @@ func othersDown(state fleet.State, master fleet.InstanceGoal) bool {
 // Down reports whether the agent has received its goal and stopped the instance. It is also true
 // for an offline agent, which gets the goal when it returns.
 func Down(state fleet.State, node string, inst fleet.InstanceGoal) bool {
-	r := state.Reports[node]
-	rep := r.Report.Instance(inst.ID)
-	return !r.Alive || state.WhyUnresponsive(node) != "" || r.Report.Epoch >= state.Goals[node].Epoch && (rep == nil || rep.Retired || rep.State == fleet.Absent)
+	seen := health.Observe(state, node, inst.ID)
+	hasGoal := state.Reports[node].Report.Epoch >= state.Goals[node].Epoch
+	stopped := seen.Reported() == nil || seen.Last.Retired || seen.Last.State == fleet.Absent
+	return !seen.Online() || hasGoal && stopped
 }
 
 // keepRemoved keeps the remaining instances of a removed group in the goals.
@@ -103,9 +105,8 @@ func keepRemoved(goals map[string]*fleet.Goal, state fleet.State, group string) 
 // released its directory. An offline node comes back running the instance, and older agents never
 // release the directory.
 func addRemoved(goals map[string]*fleet.Goal, state fleet.State, node string, inst fleet.InstanceGoal) {
-	r := state.Reports[node]
-	rep := r.Report.Instance(inst.ID)
-	free := r.Alive && state.WhyUnresponsive(node) == "" && Down(state, node, inst) && (rep == nil || rep.GroupID == "")
+	seen := health.Observe(state, node, inst.ID)
+	free := seen.Online() && Down(state, node, inst) && seen.Last.GroupID == ""
 	taken := goals[node] != nil && slices.ContainsFunc(goals[node].Instances, func(i fleet.InstanceGoal) bool { return i.ID == inst.ID })
 	if !free && !taken {
 		add(goals, node, inst)

@@ -8,6 +8,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // settingsTurnTimeout limits how long a settings change waits for earlier servers, since older agents do not
@@ -123,9 +124,8 @@ func mayGetSettings(state fleet.State, rec fleet.Group, node string, inst fleet.
 // Took reports whether the server has applied or rejected a change, or is not known to be running
 // and gets it at its next start.
 func Took(state fleet.State, node string, id fleet.InstanceID, change int) bool {
-	r := state.Reports[node]
-	rep := r.Report.Instance(id)
-	return !r.Alive || state.WhyUnresponsive(node) != "" || rep == nil || rep.State != fleet.Running || rep.Redis == nil || rep.Redis.Settings >= change
+	rep := health.Observe(state, node, id).Running()
+	return rep == nil || rep.Redis == nil || rep.Redis.Settings >= change
 }
 
 // NextSettings returns the group's next settings change number. It exceeds those in all goals and

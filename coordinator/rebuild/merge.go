@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // restoredBy is who pauses an operation that a merge creates.
@@ -214,7 +215,7 @@ func (m merger) reported(groupID string) bool {
 
 // current reports whether a node's report describes the present.
 func (m merger) current(node string) bool {
-	return m.state.Reports[node].Alive && m.state.WhyUnresponsive(node) == ""
+	return health.IsOnline(m.state, node)
 }
 
 func hasGroup(r fleet.Report, groupID string) bool {

@@ -1,6 +1,7 @@
 package adoption
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -50,12 +51,8 @@ func voteOf(state fleet.State, rec fleet.Group) (vote, string) {
 
 // report returns the live report of the group's own sentinel on node, or the zero value.
 func (v vote) report(node string) fleet.InstanceReport {
-	r := v.state.Reports[node]
-	own := r.Report.Instance(fleet.NewInstanceID(fleet.KindSentinel, v.goal.Group, v.goal.Sentinels[0].Addr.Port))
-	if own == nil || !r.Alive {
-		return fleet.InstanceReport{}
-	}
-	return *own
+	id := fleet.NewInstanceID(fleet.KindSentinel, v.goal.Group, v.goal.Sentinels[0].Addr.Port)
+	return *cmp.Or(health.Observe(v.state, node, id).InSession(), &fleet.InstanceReport{})
 }
 
 func (v vote) sharedView(node string) *fleet.SentinelReport { return v.report(node).Shared }

@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // stopTimeout is how long the instances may take to stop before the operation halts.
@@ -90,7 +91,7 @@ func leaveFleet(state fleet.State, op fleet.Operation, late bool) (operation.Ste
 					return haltOnStop(op, node, inst.ID, report.Report)
 				case !inst.Removed || !plan.Down(state, node, inst):
 					waits = cmp.Or(waits, fmt.Sprintf("waiting for %s to stop on %s", inst.ID, node))
-				case !report.Alive || state.WhyUnresponsive(node) != "":
+				case !health.IsOnline(state, node):
 					away = append(away, node)
 				default:
 					if rep := report.Report.Instance(inst.ID); rep != nil && rep.Dataset != nil && rep.Dataset.Present {

@@ -8,6 +8,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // memberSet holds a group's members according to the goals, with their reports.
@@ -21,10 +22,16 @@ type memberSet struct {
 // member is one member.
 type member struct {
 	fleet.Member
-	// up is set if a live agent reports the instance running.
-	up   bool
-	inst *fleet.InstanceReport
+	// up is set if an agent with a session reports the instance running. An unresponsive node's instance still counts, because
+	// its sentinel may still vote. See isOnline.
+	up bool
+	// current is set if inst comes from a node that is online.
+	current bool
+	inst    *fleet.InstanceReport
 }
+
+// isOnline reports whether the instance is up on a node that responds.
+func (m member) isOnline() bool { return m.up && m.current }
 
 // memberSetOf returns a group's members, or false until the last change's goals are committed.
 func memberSetOf(state fleet.State, name string) (memberSet, bool) {
@@ -48,10 +55,9 @@ func memberSetOf(state fleet.State, name string) (memberSet, bool) {
 }
 
 func memberOf(state fleet.State, m fleet.Member, id fleet.InstanceID) member {
-	r := state.Reports[m.Node]
-	s := member{Member: m, inst: r.Report.Instance(id)}
-	s.up = r.Alive && s.inst != nil && s.inst.State == fleet.Running
-	return s
+	seen := health.Observe(state, m.Node, id)
+	up := seen.InSession() != nil && seen.Last.State == fleet.Running
+	return member{Member: m, up: up, current: seen.Current() != nil, inst: seen.Reported()}
 }
 
 // heldSentinel explains how to start a sentinel that is waiting for a majority, as when another
@@ -114,7 +120,7 @@ func voters(state fleet.State, g fleet.GroupSpec) int {
 func isJoining(state fleet.State, g fleet.GroupSpec, node string) bool {
 	ms, _ := memberSetOf(state, g.Name)
 	i := slices.IndexFunc(ms.sentinels, func(m member) bool { return m.Node == node && m.up })
-	if i < 0 || state.WhyUnresponsive(node) != "" || !slices.ContainsFunc(ms.sentinels[i].inst.Sentinel.Peers, isReached) {
+	if i < 0 || !ms.sentinels[i].current || !slices.ContainsFunc(ms.sentinels[i].inst.Sentinel.Peers, isReached) {
 		return false
 	}
 	return slices.ContainsFunc(ms.sentinels, func(m member) bool {

@@ -22,6 +22,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/topology"
 	"github.com/redfleet/redfleet/internal/text"
 )
@@ -317,7 +318,7 @@ func (p *Plan) warn(format string, args ...any) {
 
 // checkNodes adds the refusals and warnings about the old and new node.
 func (p *Plan) checkNodes(state fleet.State) {
-	gone := !state.Reports[p.Node].Alive || state.WhyUnresponsive(p.Node) != ""
+	gone := !health.IsOnline(state, p.Node)
 	switch {
 	case p.With != "" && !state.Reports[p.With].Alive:
 		p.Refused = append(p.Refused, fmt.Sprintf("no agent is reporting from %s; join the node first: redfleet join --key FILE --node %s", p.With, p.With))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 )
 
@@ -90,7 +91,7 @@ func (ms memberSet) precheckLosses(is, want fleet.GroupSpec, refuse func(string,
 // dead node costs no redundancy.
 func (p *Plan) checkDrained(state fleet.State, group string, refuse func(string, ...any)) {
 	drained := slices.DeleteFunc(state.DrainedIn(group), func(node string) bool { return node == p.Node })
-	if len(drained) > 0 && state.Reports[p.Node].Alive && state.WhyUnresponsive(p.Node) == "" {
+	if len(drained) > 0 && health.IsOnline(state, p.Node) {
 		refuse("%s is drained and could go down during the change; run redfleet undrain %[1]s first", drained[0])
 	}
 }

@@ -121,7 +121,7 @@ func (sh shape) applyMonitorSettings() *decision {
 // awaitSettings waits until the online sentinels have the new settings.
 func (sh shape) awaitSettings() *decision {
 	for _, m := range sh.sentinels {
-		if sh.liveReport(m) && m.inst.Sentinel.Change < sh.monitor.Change {
+		if m.isOnline() && m.inst.Sentinel.Change < sh.monitor.Change {
 			return &decision{waits: "waiting for the sentinel on " + m.Node + " to apply the new settings"}
 		}
 	}
@@ -131,14 +131,12 @@ func (sh shape) awaitSettings() *decision {
 // offlineSentinels lists the offline sentinels, which get their settings later.
 func (sh shape) offlineSentinels() (out []string) {
 	for _, m := range sh.sentinels {
-		if !sh.liveReport(m) && sh.monitor.Change > 0 {
+		if !m.isOnline() && sh.monitor.Change > 0 {
 			out = append(out, "the sentinel of "+sh.rec.Name+" on "+m.Node)
 		}
 	}
 	return out
 }
-
-func (sh shape) liveReport(m member) bool { return m.up && sh.state.WhyUnresponsive(m.Node) == "" }
 
 // dropIdle removes added members that never started and are no longer in the spec.
 func (sh shape) dropIdle() *decision {

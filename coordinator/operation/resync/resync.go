@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 const (
@@ -32,23 +33,22 @@ func nameOf(op fleet.Operation) string {
 	return fleet.ShardMember{Node: op.Node, Port: op.Resync.Replica.Port}.Name()
 }
 
-// server is a server's goal, and its report if it is running.
+// server is a server of the group, and its report if it is running. A missed check does not discard the report, because
+// that would end an operation whose replica is already restarting. Refusal also requires the nodes to be online.
 type server struct {
-	node   string
-	goal   fleet.InstanceGoal
+	health.Member
 	report *fleet.RedisReport
 }
 
 // find returns the server of op's group at addr, or the zero value.
 func find(state fleet.State, op fleet.Operation, addr fleet.Addr) server {
-	for node, goal := range state.Goals {
-		for _, g := range goal.Instances {
-			isServer := g.Kind == fleet.KindRedis && g.Assigned == fleet.Running && slices.Contains(op.Groups, g.Group)
-			if !isServer || g.Addr != addr {
+	for _, group := range op.Groups {
+		for _, m := range health.Members(state, group) {
+			if m.Goal.Kind != fleet.KindRedis || m.Goal.Addr != addr {
 				continue
 			}
-			s, r := server{node: node, goal: g}, state.Reports[node]
-			if in := r.Report.Instance(g.ID); r.Alive && in != nil && in.State == fleet.Running {
+			s := server{Member: m}
+			if in := m.InSession(); in != nil && in.State == fleet.Running {
 				s.report = in.Redis
 			}
 			return s
@@ -63,7 +63,7 @@ func (s server) isLinked() bool { return s.report != nil && s.report.Link == "up
 // HasServers reports whether op's group has the replica and the master that op names.
 func HasServers(state fleet.State, op fleet.Operation) bool {
 	replica, master := find(state, op, op.Resync.Replica), find(state, op, op.Resync.Master)
-	return op.Node != "" && replica.node == op.Node && master.node != "" && op.Resync.Replica != op.Resync.Master
+	return op.Node != "" && replica.Node == op.Node && master.Node != "" && op.Resync.Replica != op.Resync.Master
 }
 
 // Refusal returns why the replica cannot be taken down for a full sync now, or "".
@@ -72,37 +72,42 @@ func Refusal(state fleet.State, op fleet.Operation) string {
 		return "the group no longer has the replica or the master that were compared"
 	}
 	group, replica, master := op.Groups[0], find(state, op, op.Resync.Replica), find(state, op, op.Resync.Master)
-	rec, reported := state.Reports[op.Node]
 	switch drained := state.DrainedIn(group); {
 	case state.Dormant(group) != "":
 		return state.Dormant(group)
 	case !master.isMaster():
 		return replaced(master)
-	case !reported || rec.Problem != "":
-		return "the agent on " + op.Node + " has no readable report; see: redfleet status " + group
+	case master.Current() == nil:
+		return notReporting(master.Node, group)
+	case replica.Current() == nil:
+		return notReporting(replica.Node, group)
 	case len(drained) > 0:
 		return fmt.Sprintf("%s is drained, and may go down at any time; first run: redfleet undrain %[1]s", drained[0])
 	}
 	if why := stopsWrites(state, replica, master); why != "" {
 		return fmt.Sprintf("writes would stop while the replica on %s syncs, because %s", nameOf(op), why)
 	}
-	for _, m := range replica.goal.Servers {
-		if m.Addr != op.Resync.Master && !find(state, op, m.Addr).isLinked() {
+	for _, m := range replica.Goal.Servers {
+		if other := find(state, op, m.Addr); m.Addr != op.Resync.Master && (!other.Online() || !other.isLinked()) {
 			return fmt.Sprintf("the replica on %s is not in sync; see: redfleet status %s", m.Node, group)
 		}
 	}
 	return ""
 }
 
+func notReporting(node, group string) string {
+	return "the server on " + node + " is not reporting; see: redfleet status " + group
+}
+
 func replaced(master server) string {
-	return "the server on " + master.node + " is no longer the master; compare the group again"
+	return "the server on " + master.Node + " is no longer the master; compare the group again"
 }
 
 // stopsWrites returns why the master needs the replica to accept writes, or "".
 func stopsWrites(state fleet.State, replica, master server) string {
-	if replica.goal.Synchronous > 0 {
-		others := slices.DeleteFunc(inSync(state, replica), func(node string) bool { return node == replica.node })
-		if majority := len(replica.goal.Servers)/2 + 1; len(others) < majority {
+	if replica.Goal.Synchronous > 0 {
+		others := slices.DeleteFunc(inSync(state, replica), func(node string) bool { return node == replica.Node })
+		if majority := len(replica.Goal.Servers)/2 + 1; len(others) < majority {
 			return fmt.Sprintf("%d other servers must be in the in-sync set; first bring another replica back", majority)
 		}
 	}
@@ -114,7 +119,7 @@ func stopsWrites(state fleet.State, replica, master server) string {
 
 // inSync returns the nodes in the in-sync set of a server's synchronous group.
 func inSync(state fleet.State, s server) []string {
-	if set := assess.Group(state, s.goal.Group).InSync; set != nil {
+	if set := assess.Group(state, s.Goal.Group).InSync; set != nil {
 		return slices.Clone(set.Members)
 	}
 	return nil
@@ -149,7 +154,7 @@ func next(state fleet.State, op fleet.Operation, o operation.Options) (operation
 		return operation.Finish(state, op, true, "the master did not respond when the replica restarted, so it kept its data")
 	case !started && !master.isMaster(), replica.isLinked() && replica.report.Master != op.Resync.Master:
 		return operation.Finish(state, op, true, replaced(master))
-	case replica.node == "" || !state.Reports[op.Node].Alive:
+	case replica.Node == "" || !state.Reports[op.Node].Alive:
 		return operation.Finish(state, op, true, "the node "+op.Node+" is offline or has left the group")
 	case o.Late && state.Now.Sub(state.LastAdvance(op.Groups...)) >= limit:
 		return operation.Finish(state, op, true, "the replica is making no progress; see: redfleet status "+op.Groups[0])
@@ -160,7 +165,7 @@ func next(state fleet.State, op fleet.Operation, o operation.Options) (operation
 	}
 	outcome := "its previous data files are in its directory, with the suffix .removed-N"
 	step, due := operation.Finish(state, op, false, outcome)
-	what := "the replica on " + nameOf(op) + " has synced in full from " + master.node + " (operation " + op.ID + ")"
+	what := "the replica on " + nameOf(op) + " has synced in full from " + master.Node + " (operation " + op.ID + ")"
 	step.Events = []fleet.Event{operation.Event(state, op.Groups[0], op, what, outcome)}
 	return step, due
 }

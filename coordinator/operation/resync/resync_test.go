@@ -29,6 +29,7 @@ func healthy() (fleet.State, fleet.Operation) {
 		state.Reports[m.Node] = fleet.ReportRecord{Alive: true, Report: fleet.Report{
 			Instances: []fleet.InstanceReport{{ID: goal.ID, Group: "main", State: fleet.Running, Redis: report}}}}
 	}
+	state.Silent = map[string]fleet.MissedCheck{}
 	op := operation.New("1", "test", state.Now, fleet.OperationResync, []string{"main"})
 	op.Node, op.Resync = "n2", fleet.Resync{Replica: addrOf("n2"), Master: addrOf("n1")}
 	return state, op
@@ -58,7 +59,10 @@ func TestNext(t *testing.T) {
 			refused: true, want: "n3 is not in sync"},
 		"a new master": {change: func(s fleet.State) { reportOf(s, "n1").Role = fleet.RoleReplica },
 			refused: true, want: "no longer the master"},
-		"no report": {change: func(s fleet.State) { delete(s.Reports, "n2") }, refused: true, want: "no readable report"},
+		"no report":                      {change: func(s fleet.State) { delete(s.Reports, "n2") }, refused: true, want: "n2 is not reporting"},
+		"an unresponsive master":         {change: silence("n1"), refused: true, want: "n1 is not reporting"},
+		"an unresponsive replica":        {change: silence("n3"), refused: true, want: "n3 is not in sync"},
+		"a missed check after the start": {begun: true, change: silence("n1"), phase: fleet.OperationRunning, want: "to restart"},
 		"a drained node": {change: func(s fleet.State) {
 			s.Goals["n3"] = fleet.Goal{Instances: s.Goals["n3"].Instances, Drained: &fleet.Drain{}}
 		}, refused: true, want: "undrain n3"},
@@ -86,5 +90,12 @@ func TestNext(t *testing.T) {
 		if got.Refused != c.refused || !c.refused && got.Phase != c.phase || !strings.Contains(got.Outcome+got.Waits, c.want) {
 			t.Errorf("%s: got phase %s, refused %t, %q", name, got.Phase, got.Refused, got.Outcome+got.Waits)
 		}
+	}
+}
+
+// silence makes a node miss Consul's check while its agent still has a session.
+func silence(node string) func(fleet.State) {
+	return func(s fleet.State) {
+		s.Silent[fleet.QualifiedID(node, "redis-main-6379")] = fleet.MissedCheck{Why: "no response"}
 	}
 }

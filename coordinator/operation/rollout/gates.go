@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/text"
 )
 
@@ -180,7 +181,7 @@ func yieldsToMembership(state fleet.State, op, other fleet.Operation) bool {
 		shared := func(i fleet.InstanceGoal) bool {
 			return i.Assigned == fleet.Running && slices.Contains(op.Groups, i.Group) && slices.Contains(other.Groups, i.Group)
 		}
-		if (!state.Reports[node].Alive || state.WhyUnresponsive(node) != "") && slices.ContainsFunc(goal.Instances, shared) {
+		if !health.IsOnline(state, node) && slices.ContainsFunc(goal.Instances, shared) {
 			return true
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // instance is a server or sentinel of the group. Restarts are per node, and a cluster node can run
@@ -42,11 +43,7 @@ func (g group) nodes() []string {
 
 // liveReport returns the instance's report, or nil if there is none or its agent is offline.
 func (g group) liveReport(i instance) *fleet.InstanceReport {
-	r := g.state.Reports[i.node]
-	if !r.Alive || g.state.WhyUnresponsive(i.node) != "" {
-		return nil
-	}
-	return r.Report.Instance(i.goal.ID)
+	return health.Observe(g.state, i.node, i.goal.ID).Current()
 }
 
 // reportedState returns the server's reported state, or the zero value if unknown.

@@ -5,15 +5,16 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
-func (i instance) unmoved() bool {
-	return i.goal.Adopted != nil && !i.goal.Adopted.Moved && !i.seen.Moved
+func unmoved(i health.Member) bool {
+	return i.Goal.Adopted != nil && !i.Goal.Adopted.Moved && !i.Last.Moved
 }
 
 // whyUnmoved returns why a change of the secret would not reach all instances of an adopted group, or "".
 func whyUnmoved(state fleet.State, group string) string {
-	nodes := nodesWith(state, only(group), instance.unmoved)
+	nodes := nodesWith(health.Members(state, group), unmoved)
 	if len(nodes) == 0 {
 		return ""
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // CertificateKinds returns the operations that change a group's certificates.
@@ -45,7 +46,7 @@ func secretOf(state fleet.State, group string, o operation.Options) (sec fleet.S
 		return sec, err.Error()
 	}
 	sec.TLS = sec.TLS.Clone()
-	return sec, whyAhead(state, only(group))
+	return sec, whyAhead(state, health.Members(state, group))
 }
 
 // putCertificates writes the next version of a secret. Set withdraws if the change does more than
@@ -125,7 +126,7 @@ func certify(state fleet.State, op fleet.Operation, o operation.Options) (operat
 			return operation.Wait(op, "waiting for the CA to sign the issuer of group "+group)
 		}
 		for _, node := range nodesLacking(state, group) {
-			if isOnline(state, node) {
+			if health.IsOnline(state, node) {
 				return operation.Wait(op, waitsFor(state, group, node))
 			}
 			away = append(away, node)
@@ -218,22 +219,22 @@ func nodesLacking(state fleet.State, group string) []string {
 	if c == nil {
 		return nil
 	}
-	return nodesWith(state, only(group), func(i instance) bool {
-		if i.seen.Certificate != nil {
-			return i.seen.Certificate.Has < c.Changed
+	return nodesWith(health.Members(state, group), func(i health.Member) bool {
+		if i.Last.Certificate != nil {
+			return i.Last.Certificate.Has < c.Changed
 		}
-		shows := i.seen.Redis != nil && i.goal.TLS.Secure() || i.seen.Sentinel != nil && i.goal.TLS.Switched()
-		return shows && !i.unmoved() || i.seen.SecretVersion < c.Changed
+		shows := i.Last.Redis != nil && i.Goal.TLS.Secure() || i.Last.Sentinel != nil && i.Goal.TLS.Switched()
+		return shows && !unmoved(i) || i.Last.SecretVersion < c.Changed
 	})
 }
 
 func waitsFor(state fleet.State, group, node string) string {
-	for _, i := range instances(state, only(group)) {
-		switch c := i.seen.Certificate; {
-		case i.node != node || c == nil:
+	for _, i := range health.Members(state, group) {
+		switch c := i.Last.Certificate; {
+		case i.Node != node || c == nil:
 		case c.Problem != "":
 			return "waiting for " + node + ": " + c.Problem
-		case c.Due && i.goal.Kind == fleet.KindSentinel:
+		case c.Due && i.Goal.Kind == fleet.KindSentinel:
 			return "waiting for the sentinels to restart one at a time, which requires all of them to be up and no other operation in the group"
 		}
 	}
@@ -316,15 +317,15 @@ func beginIssuer(state fleet.State, op fleet.Operation, sec fleet.Secret, o oper
 // siteTrusts reports whether an agent has seen that the other site trusts the new issuer. Switching
 // earlier would cut off both replication and fencing.
 func siteTrusts(state fleet.State, group string, changed int) bool {
-	return slices.ContainsFunc(instances(state, only(group)), func(i instance) bool {
-		return i.seen.Site != nil && i.seen.Site.IssuerTrusted == changed
+	return slices.ContainsFunc(health.Members(state, group), func(i health.Member) bool {
+		return i.Last.Site != nil && i.Last.Site.IssuerTrusted == changed
 	})
 }
 
 func awaitedIssuer(state fleet.State, op fleet.Operation, group string) string {
 	for _, node := range nodesLacking(state, group) {
 		switch {
-		case isOnline(state, node):
+		case health.IsOnline(state, node):
 			return waitsFor(state, group, node)
 		case !slices.Contains(op.Rotation.Without, node):
 			return fmt.Sprintf("waiting for %s, whose agent is not reporting; to continue without it, which loses no data: "+

@@ -7,14 +7,15 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // nodesNeedingKey returns the nodes that need the fleet key: those with an assigned instance or a live
 // agent.
 func nodesNeedingKey(state fleet.State) []string {
-	nodes := nodesWith(state, all, func(instance) bool { return true })
+	nodes := nodesWith(health.AllMembers(state), func(health.Member) bool { return true })
 	for node := range state.Reports {
-		if isOnline(state, node) {
+		if health.IsOnline(state, node) {
 			nodes = append(nodes, node)
 		}
 	}
@@ -46,7 +47,7 @@ func Needed(state fleet.State, secrets []fleet.Secret, recipient string, without
 	if state.Control.Recipient != recipient || slices.ContainsFunc(secrets, func(s fleet.Secret) bool { return s.Recipient != recipient }) {
 		return "secrets in Consul are still encrypted with it; first run redfleet key rotate"
 	}
-	if nodes := outside(nodesBehind(state, all), without); len(nodes) > 0 {
+	if nodes := outside(nodesBehind(state, health.AllMembers(state)), without); len(nodes) > 0 {
 		return "a secret on the disk of " + listNames(nodes) + " may still be encrypted with it, so servers there could not start without " +
 			"Consul; start the agent there, or exclude the node with --without"
 	}
@@ -79,7 +80,7 @@ func rekey(state fleet.State, op fleet.Operation, o operation.Options) (operatio
 		s.Operations, s.Recipient = append(s.Operations, ended...), to
 		return s, due
 	}
-	if waits := whyAhead(state, all); waits != "" {
+	if waits := whyAhead(state, health.AllMembers(state)); waits != "" {
 		return operation.Wait(op, waits)
 	}
 	s, err := reseal(state, to, o)
@@ -89,8 +90,8 @@ func rekey(state fleet.State, op fleet.Operation, o operation.Options) (operatio
 	if len(s.Secrets) > 0 {
 		return s, true
 	}
-	if nodes := outside(nodesBehind(state, all), op.Rotation.Without); len(nodes) > 0 {
-		if at := slices.IndexFunc(nodes, func(node string) bool { return !isOnline(state, node) }); at >= 0 {
+	if nodes := outside(nodesBehind(state, health.AllMembers(state)), op.Rotation.Without); len(nodes) > 0 {
+		if at := slices.IndexFunc(nodes, func(node string) bool { return !health.IsOnline(state, node) }); at >= 0 {
 			return operation.Wait(op, "waiting for "+nodes[at]+", whose agent is not reporting; start it, or skip it, which loses no data: "+
 				"redfleet key rotate --without "+nodes[at])
 		}

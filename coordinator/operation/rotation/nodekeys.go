@@ -6,6 +6,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // members returns each group's current and planned nodes, sorted.
@@ -42,10 +43,10 @@ func KeyNodes(state fleet.State, group string) []string {
 // Unready returns the nodes' groups whose secrets, in Consul or on disk, cannot yet be decrypted
 // with the node key.
 func Unready(state fleet.State, nodes []string) (groups []string) {
-	for _, i := range instances(state, all) {
-		rec := state.Groups[i.goal.Group]
-		if slices.Contains(nodes, i.node) && !state.Reports[i.node].Report.OwnKey && (!slices.Contains(rec.KeyNodes, i.node) || i.seen.SecretVersion < rec.CredentialsVersion) {
-			groups = append(groups, i.goal.Group)
+	for _, i := range health.AllMembers(state) {
+		rec := state.Groups[i.Goal.Group]
+		if slices.Contains(nodes, i.Node) && !state.Reports[i.Node].Report.OwnKey && (!slices.Contains(rec.KeyNodes, i.Node) || i.Last.SecretVersion < rec.CredentialsVersion) {
+			groups = append(groups, i.Goal.Group)
 		}
 	}
 	slices.Sort(groups)
@@ -91,7 +92,7 @@ func sealForMembers(state fleet.State, o operation.Options, about []string) (s o
 		if s.Full() || slices.Equal(rec.KeyNodes, nodesWithKey(state, of[group], slices.Concat(rec.KeyNodes, about))) {
 			continue
 		}
-		if lost := whyAhead(state, only(group)); lost != "" {
+		if lost := whyAhead(state, health.Members(state, group)); lost != "" {
 			waits = lost
 			continue
 		}
@@ -144,8 +145,9 @@ func prepare(state fleet.State, op fleet.Operation, o operation.Options) (operat
 		return s, true
 	}
 	late := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return len(Unready(state, []string{node})) == 0 })
-	for _, node := range nodesBehind(state, func(group string) bool { return slices.Contains(op.Groups, group) }) {
-		if isOnline(state, node) && !hasOldAgent(state, node) && !slices.Contains(late, node) {
+	members := slices.DeleteFunc(health.AllMembers(state), func(m health.Member) bool { return !slices.Contains(op.Groups, m.Goal.Group) })
+	for _, node := range nodesBehind(state, members) {
+		if health.IsOnline(state, node) && !hasOldAgent(state, node) && !slices.Contains(late, node) {
 			late = append(late, node)
 		}
 	}

@@ -8,44 +8,14 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
-// groups selects groups by name.
-type groups func(name string) bool
-
-func only(group string) groups { return func(name string) bool { return name == group } }
-
-func all(string) bool { return true }
-
-// instance is an instance assigned to run, with its report if it has one.
-type instance struct {
-	node string
-	goal fleet.InstanceGoal
-	seen fleet.InstanceReport
-}
-
-func instances(state fleet.State, of groups) (out []instance) {
-	for node, goal := range state.Goals {
-		report := state.Reports[node].Report
-		for _, g := range goal.Instances {
-			if !of(g.Group) || g.Assigned != fleet.Running {
-				continue
-			}
-			i := instance{node: node, goal: g}
-			if seen := report.Instance(g.ID); seen != nil {
-				i.seen = *seen
-			}
-			out = append(out, i)
-		}
-	}
-	return out
-}
-
-// nodesWith returns the nodes with a matching instance, sorted.
-func nodesWith(state fleet.State, of groups, such func(instance) bool) (nodes []string) {
-	for _, i := range instances(state, of) {
+// nodesWith returns the nodes with a matching member, sorted.
+func nodesWith(members []health.Member, such func(health.Member) bool) (nodes []string) {
+	for _, i := range members {
 		if such(i) {
-			nodes = append(nodes, i.node)
+			nodes = append(nodes, i.Node)
 		}
 	}
 	slices.Sort(nodes)
@@ -59,23 +29,21 @@ func hasOldAgent(state fleet.State, node string) bool {
 }
 
 // nodesBehind returns the nodes with an instance that lacks its group's newest secret.
-func nodesBehind(state fleet.State, of groups) []string {
-	return nodesWith(state, of, func(i instance) bool {
-		return i.seen.SecretVersion < state.Groups[i.goal.Group].CredentialsVersion || hasOldAgent(state, i.node)
+func nodesBehind(state fleet.State, members []health.Member) []string {
+	return nodesWith(members, func(i health.Member) bool {
+		return i.Last.SecretVersion < state.Groups[i.Goal.Group].CredentialsVersion || hasOldAgent(state, i.Node)
 	})
 }
 
 // whyAhead returns a reason to wait if a node has a secret that Consul has lost. See own.
-func whyAhead(state fleet.State, of groups) string {
-	nodes := nodesWith(state, of, func(i instance) bool { return i.seen.SecretVersion > state.Groups[i.goal.Group].CredentialsVersion })
+func whyAhead(state fleet.State, members []health.Member) string {
+	nodes := nodesWith(members, func(i health.Member) bool {
+		return i.Last.SecretVersion > state.Groups[i.Goal.Group].CredentialsVersion
+	})
 	if len(nodes) == 0 {
 		return ""
 	}
 	return "waiting to recover a secret from " + nodes[0] + " that Consul has lost"
-}
-
-func isOnline(state fleet.State, node string) bool {
-	return state.Reports[node].Alive && state.WhyUnresponsive(node) == ""
 }
 
 func outside(nodes, without []string) []string {
@@ -89,13 +57,13 @@ func awaited(state fleet.State, op fleet.Operation, group string) string {
 			return "waiting for switchover " + other.ID // it logged in with the current password
 		}
 	}
-	for _, node := range nodesBehind(state, only(group)) {
+	for _, node := range nodesBehind(state, health.Members(state, group)) {
 		named := slices.Contains(op.Rotation.Without, node)
 		switch {
 		case named && !runs(assess.Group(state, group), node):
-		case hasOldAgent(state, node) && isOnline(state, node):
+		case hasOldAgent(state, node) && health.IsOnline(state, node):
 			return "waiting for " + node + ", whose agent is too old to support rotation; upgrade redfleet there"
-		case isOnline(state, node):
+		case health.IsOnline(state, node):
 			return "waiting for " + node
 		case named:
 			return "waiting for " + node + ", which would be locked out: its instances are running but its agent is not reporting; start " +
@@ -129,8 +97,8 @@ func runs(a fleet.Assessment, node string) bool {
 }
 
 func failedLogins(state fleet.State, group string) (hosts []string) {
-	for _, i := range instances(state, only(group)) {
-		hosts = append(hosts, i.seen.FailedLogins...)
+	for _, i := range health.Members(state, group) {
+		hosts = append(hosts, i.Last.FailedLogins...)
 	}
 	slices.Sort(hosts)
 	return slices.Compact(hosts)
@@ -138,8 +106,8 @@ func failedLogins(state fleet.State, group string) (hosts []string) {
 
 // logsPasswords reports whether i is a Redis 6 sentinel, which logs the value of SENTINEL SET
 // auth-pass (promise secrets-stay-secret).
-func logsPasswords(i instance) bool {
-	return i.seen.Sentinel != nil && strings.HasPrefix(i.seen.Sentinel.Version, "6.")
+func logsPasswords(i health.Member) bool {
+	return i.Last.Sentinel != nil && strings.HasPrefix(i.Last.Sentinel.Version, "6.")
 }
 
 // Refused returns why sec cannot be rotated as requested, or "".
@@ -159,10 +127,10 @@ func Refused(state fleet.State, sec fleet.Secret, how fleet.Rotation) string {
 	if sec.Second() != "" {
 		return how.Whose(group) + " already has two passwords; first run redfleet credentials finish " + how.Args(group)
 	}
-	if nodes := outside(nodesWith(state, only(group), func(i instance) bool { return hasOldAgent(state, i.node) }), how.Without); len(nodes) > 0 {
+	if nodes := outside(nodesWith(health.Members(state, group), func(i health.Member) bool { return hasOldAgent(state, i.Node) }), how.Without); len(nodes) > 0 {
 		return "no agent that supports rotation has reported from " + strings.Join(nodes, ", ") + "; upgrade redfleet there first, or exclude an offline node with --without"
 	}
-	if nodes := nodesWith(state, only(group), logsPasswords); len(nodes) > 0 {
+	if nodes := nodesWith(health.Members(state, group), logsPasswords); len(nodes) > 0 {
 		return "the sentinels on " + strings.Join(nodes, ", ") + " run Redis 6, which would write the new password into its log; upgrade the group's engine to 7.0 or newer first"
 	}
 	if state.Groups[group].Adopted.Sharing() != nil {

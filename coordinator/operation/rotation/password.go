@@ -21,6 +21,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // minUserGrace lets proxies receive a user's new password, which the route carries only while the old one is valid.
@@ -70,7 +71,7 @@ func next(state fleet.State, op fleet.Operation, o operation.Options) (operation
 	if err != nil {
 		return operation.Wait(op, err.Error())
 	}
-	if waits := whyAhead(state, only(group)); waits != "" {
+	if waits := whyAhead(state, health.Members(state, group)); waits != "" {
 		return operation.Wait(op, waits)
 	}
 	if !operation.Begun(op) {
@@ -82,7 +83,7 @@ func next(state fleet.State, op fleet.Operation, o operation.Options) (operation
 		return operation.Finish(state, op, false, op.Rotation.Whose(group)+" no longer has a password")
 	}
 	if waits := awaited(state, op, group); waits != "" {
-		return waitForNodes(state, op, waits, nodesBehind(state, only(group)))
+		return waitForNodes(state, op, waits, nodesBehind(state, health.Members(state, group)))
 	}
 	grace := op.Rotation.Grace.Std()
 	if op.Rotation.User != "" {
@@ -198,7 +199,7 @@ func finish(state fleet.State, op fleet.Operation, group string) (operation.Step
 	if hosts := failedLogins(state, group); len(hosts) > 0 {
 		outcome = op.Rotation.Whose(group) + " has one password; logins have since failed from " + strings.Join(hosts, ", ")
 	}
-	if away := nodesBehind(state, only(group)); len(away) > 0 {
+	if away := nodesBehind(state, health.Members(state, group)); len(away) > 0 {
 		outcome += "; skipped until their agents reach Consul: " + strings.Join(away, ", ")
 	}
 	s, due := operation.Finish(state, op, false, outcome)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // maxRemovedUsers limits the names of removed users that a secret keeps.
@@ -44,11 +45,11 @@ func nextUsers(state fleet.State, op fleet.Operation, o operation.Options) (oper
 	if why := state.CannotChangeUsers(want); why != "" && !operation.Begun(op) {
 		return operation.Finish(state, op, true, why+"; nothing was changed")
 	}
-	if waits := whyAhead(state, only(group)); waits != "" {
+	if waits := whyAhead(state, health.Members(state, group)); waits != "" {
 		return operation.Wait(op, waits)
 	}
 	if waits := awaited(state, op, group); waits != "" {
-		return waitForNodes(state, op, waits, nodesBehind(state, only(group)))
+		return waitForNodes(state, op, waits, nodesBehind(state, health.Members(state, group)))
 	}
 	if name := laggingProxy(state, group); name != "" {
 		return operation.Wait(op, "waiting for proxy "+name+" to receive the group's route from Consul")
@@ -77,7 +78,7 @@ func nextUsers(state fleet.State, op fleet.Operation, o operation.Options) (oper
 		return closeDefault(state, op, sec, o)
 	}
 	for _, node := range nodesLacking(state, group) {
-		if isOnline(state, node) {
+		if health.IsOnline(state, node) {
 			return operation.Wait(op, waitsFor(state, group, node))
 		}
 	}
@@ -149,21 +150,21 @@ func validationResults(state fleet.State, sec fleet.Secret) (waits []string, ref
 		return nil, "Consul has lost the proposed users; apply the spec again"
 	}
 	var why []string
-	away := nodesBehind(state, only(sec.Group))
-	validated := func(i instance) bool {
-		return i.seen.Users != nil && i.seen.Users.Validated == sec.Users.Proposal
+	away := nodesBehind(state, health.Members(state, sec.Group))
+	validated := func(i health.Member) bool {
+		return i.Last.Users != nil && i.Last.Users.Validated == sec.Users.Proposal
 	}
-	refuse := nodesWith(state, only(sec.Group), func(i instance) bool {
-		refuses := validated(i) && i.seen.Users.Refused != ""
+	refuse := nodesWith(health.Members(state, sec.Group), func(i health.Member) bool {
+		refuses := validated(i) && i.Last.Users.Refused != ""
 		if refuses {
-			why = append(why, i.node+": "+i.seen.Users.Refused)
+			why = append(why, i.Node+": "+i.Last.Users.Refused)
 		}
 		return refuses
 	})
 	if len(refuse) > 0 {
 		refused = "the users were rejected by " + listNames(refuse) + " (" + slices.Min(why) + ")"
 	}
-	return outside(nodesWith(state, only(sec.Group), func(i instance) bool { return !validated(i) }), away), refused
+	return outside(nodesWith(health.Members(state, sec.Group), func(i health.Member) bool { return !validated(i) }), away), refused
 }
 
 // WithUsers returns sec with its users replaced. Existing users keep their passwords. A new user's
@@ -211,7 +212,7 @@ func finishUsers(state fleet.State, op fleet.Operation, sec fleet.Secret) (opera
 	if sec.Next+sec.Former != "" {
 		outcome += "; the group's password is still being replaced (see redfleet operations)"
 	}
-	if away := nodesBehind(state, only(sec.Group)); len(away) > 0 {
+	if away := nodesBehind(state, health.Members(state, sec.Group)); len(away) > 0 {
 		outcome += "; skipped until their agents reach Consul: " + strings.Join(away, ", ")
 	}
 	s, due := operation.Finish(state, op, false, outcome)

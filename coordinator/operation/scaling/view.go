@@ -119,7 +119,7 @@ func (v view) behind(node string) bool {
 }
 
 func (v view) isOnline(node string) bool {
-	return v.state.Reports[node].Alive && v.state.WhyUnresponsive(node) == ""
+	return health.IsOnline(v.state, node)
 }
 
 func (v view) whyDown(i *health.Instance) string {

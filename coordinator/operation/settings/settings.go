@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // applyTimeout is how long the operation waits for servers to apply the settings. Late servers
@@ -113,28 +114,25 @@ func finishWhenApplied(fleetState fleet.State, op fleet.Operation, groups, other
 		if rec.Settings == nil {
 			continue
 		}
-		for _, node := range slices.Sorted(maps.Keys(fleetState.Goals)) {
-			for _, i := range fleetState.Goals[node].Instances {
-				if i.GroupID != rec.ID || i.Kind != fleet.KindRedis || i.Assigned != fleet.Running {
-					continue
-				}
-				server := fmt.Sprintf("%s on %s", i.ID, node)
-				switch {
-				case i.Settings < rec.Settings.Change:
-					waits = append(waits, server)
-				case !plan.Took(fleetState, node, i.ID, rec.Settings.Change):
-					asked = append(asked, server)
-				}
-				report := fleetState.Reports[node].Report
-				switch rep := report.Instance(i.ID); {
-				case rep != nil && rep.RefusesLogin() && fleetState.Reports[node].Alive: // its agent tries the password in redis.conf
-					asked, refused = append(asked, server), append(refused, server+": "+assess.LockedOut)
-				case rep == nil || rep.Redis == nil || rep.Redis.Settings < rec.Settings.Change:
-					when := describeWhenApplied(fleetState, node, rep)
-					later[when] = append(later[when], server)
-				case rep.Redis.SettingsError != "":
-					refused = append(refused, server+": "+rep.Redis.SettingsError)
-				}
+		for _, m := range health.Members(fleetState, name) {
+			if m.Goal.Kind != fleet.KindRedis {
+				continue
+			}
+			server := fmt.Sprintf("%s on %s", m.Goal.ID, m.Node)
+			switch {
+			case m.Goal.Settings < rec.Settings.Change:
+				waits = append(waits, server)
+			case !plan.Took(fleetState, m.Node, m.Goal.ID, rec.Settings.Change):
+				asked = append(asked, server)
+			}
+			switch {
+			case m.InSession() != nil && m.Last.RefusesLogin(): // its agent tries the password in redis.conf
+				asked, refused = append(asked, server), append(refused, server+": "+assess.LockedOut)
+			case m.Last.Redis == nil || m.Last.Redis.Settings < rec.Settings.Change:
+				when := describeWhenApplied(m)
+				later[when] = append(later[when], server)
+			case m.Last.Redis.SettingsError != "":
+				refused = append(refused, server+": "+m.Last.Redis.SettingsError)
 			}
 		}
 	}
@@ -170,12 +168,11 @@ func finishWhenApplied(fleetState fleet.State, op fleet.Operation, groups, other
 }
 
 // describeWhenApplied describes when a server will get the settings that it lacks.
-func describeWhenApplied(state fleet.State, node string, rep *fleet.InstanceReport) string {
-	report := state.Reports[node]
+func describeWhenApplied(m health.Member) string {
 	switch {
-	case !report.Alive || state.WhyUnresponsive(node) != "":
+	case !m.Online():
 		return "not reporting, to be updated on return"
-	case rep != nil && rep.Unit.State == fleet.UnitActive && (rep.Under == "" || rep.Movable):
+	case m.Last.Unit.State == fleet.UnitActive && (m.Last.Under == "" || m.Last.Movable):
 		return "delayed, to be updated while running"
 	}
 	return "to be updated at the next start"

@@ -5,7 +5,6 @@ package site
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/ha/site"
 )
 
@@ -132,20 +132,17 @@ type reportedInstance struct {
 // instances returns the instances of a kind that have reported the current state, the online nodes
 // that have not, and the total.
 func (ru run) instances(kind fleet.Kind) (have []reportedInstance, late []string, all int) {
-	for _, node := range slices.Sorted(maps.Keys(ru.state.Goals)) {
-		for _, g := range ru.state.Goals[node].Instances {
-			if g.GroupID != ru.rec.ID || g.Kind != kind || g.Assigned != fleet.Running || !ru.covers(g) {
-				continue
-			}
-			all++
-			r := ru.state.Reports[node]
-			switch in := r.Report.Instance(g.ID); {
-			case !r.Alive || ru.state.WhyUnresponsive(node) != "":
-			case in != nil && in.Site != nil && in.Site.Site == ru.is:
-				have = append(have, reportedInstance{node, in})
-			default:
-				late = append(late, node)
-			}
+	for _, m := range health.Members(ru.state, ru.rec.Name) {
+		if m.Goal.Kind != kind || !ru.covers(m.Goal) {
+			continue
+		}
+		all++
+		switch {
+		case !m.Online():
+		case m.Last.Site != nil && m.Last.Site.Site == ru.is:
+			have = append(have, reportedInstance{m.Node, m.Last})
+		default:
+			late = append(late, m.Node)
 		}
 	}
 	return have, late, all

@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // Dwell is the minimum duration of a stage, so that proxies receive its route.
@@ -89,9 +90,9 @@ func next(state fleet.State, op fleet.Operation, o operation.Options) (operation
 
 // failing lists the running instances whose agents report an error for the group's stage.
 func failing(state fleet.State, rec fleet.Group) (failures []string) {
-	for _, i := range instances(state, rec) {
-		if why := i.report.TLS.Waits; !i.offline && i.report.State == fleet.Running && why != "" && i.report.TLS.WaitsCode() != fleet.CodeWaitsForMaster {
-			failures = append(failures, fmt.Sprintf("%s cannot apply the TLS stage %s: %s", i.name, stage(rec.TLS), why))
+	for _, i := range health.Members(state, rec.Name) {
+		if why := i.Last.TLS.Waits; i.Running() != nil && why != "" && i.Last.TLS.WaitsCode() != fleet.CodeWaitsForMaster {
+			failures = append(failures, fmt.Sprintf("%s cannot apply the TLS stage %s: %s", nameOf(i), stage(rec.TLS), why))
 		}
 	}
 	return failures
@@ -123,7 +124,7 @@ func withStage(tlsMode fleet.TLSMode, to fleet.TLSStage, g fleet.GroupSpec) flee
 
 // whyHeld returns why a group cannot leave its stage or has not completed the final one, or "".
 func whyHeld(state fleet.State, op fleet.Operation, rec fleet.Group, to fleet.TLSStage, o operation.Options) string {
-	all := instances(state, rec)
+	all := health.Members(state, rec.Name)
 	if why := whyBehind(all, rec, to); why != "" || to == stage(rec.TLS) {
 		return why
 	}
@@ -145,40 +146,18 @@ func whyHeld(state fleet.State, op fleet.Operation, rec fleet.Group, to fleet.TL
 	return whyBusy(state, op, rec.Name)
 }
 
-// instance is an instance that should be running, with its last report.
-type instance struct {
-	name    string
-	report  fleet.InstanceReport
-	offline bool
-}
-
-func instances(state fleet.State, rec fleet.Group) (all []instance) {
-	for _, node := range slices.Sorted(maps.Keys(state.Goals)) {
-		record := state.Reports[node]
-		for _, g := range state.Goals[node].Instances {
-			if g.GroupID != rec.ID || g.Assigned != fleet.Running {
-				continue
-			}
-			i := instance{name: fmt.Sprintf("%s on %s", g.ID, node), offline: !record.Alive || state.WhyUnresponsive(node) != ""}
-			if rep := record.Report.Instance(g.ID); rep != nil {
-				i.report = *rep
-			}
-			all = append(all, i)
-		}
-	}
-	return all
-}
+func nameOf(m health.Member) string { return fmt.Sprintf("%s on %s", m.Goal.ID, m.Node) }
 
 // whyBehind returns a reason to wait if the next step could leave an instance two stages from the
 // others. When reversing, an instance still at the target stage is safe.
-func whyBehind(all []instance, rec fleet.Group, to fleet.TLSStage) string {
+func whyBehind(all []health.Member, rec fleet.Group, to fleet.TLSStage) string {
 	for _, i := range all {
-		switch has := i.report.TLS; {
+		switch has := i.Last.TLS; {
 		case has.Step == rec.TLS.Step, to != stage(rec.TLS) && stage(has.TLSMode) == to:
-		case i.offline:
-			return "waiting for " + i.name + ", whose agent is not reporting; if the node is permanently lost, run redfleet node remove"
+		case !i.Online():
+			return "waiting for " + nameOf(i) + ", whose agent is not reporting; if the node is permanently lost, run redfleet node remove"
 		default:
-			return strings.TrimSuffix("waiting for "+i.name+": "+cmp.Or(has.Waits, i.report.Reason), ": ")
+			return strings.TrimSuffix("waiting for "+nameOf(i)+": "+cmp.Or(has.Waits, i.Last.Reason), ": ")
 		}
 	}
 	return ""
@@ -186,26 +165,26 @@ func whyBehind(all []instance, rec fleet.Group, to fleet.TLSStage) string {
 
 // turnsBack reports whether an instance lags behind the recorded step. The group may be unhealthy
 // until all match.
-func turnsBack(all []instance, rec fleet.Group) bool {
-	return slices.ContainsFunc(all, func(i instance) bool { return i.report.TLS.Step != rec.TLS.Step })
+func turnsBack(all []health.Member, rec fleet.Group) bool {
+	return slices.ContainsFunc(all, func(i health.Member) bool { return i.Last.TLS.Step != rec.TLS.Step })
 }
 
 // whyUncertified returns a reason to wait until every instance has the issuer. A TLS server needs it
 // to start, possibly during a Consul outage.
-func whyUncertified(all []instance, rec fleet.Group) string {
+func whyUncertified(all []health.Member, rec fleet.Group) string {
 	if rec.Certified == nil {
 		return "waiting for the group's issuer; see redfleet events"
 	}
 	for _, i := range all {
-		if i.report.SecretVersion < rec.Certified.Changed {
-			return "waiting for " + i.name + " to receive the group's issuer"
+		if i.Last.SecretVersion < rec.Certified.Changed {
+			return "waiting for " + nameOf(i) + " to receive the group's issuer"
 		}
 	}
 	return ""
 }
 
 // plaintextClients returns a reason to wait while an instance or a proxy has clients without TLS, or "".
-func plaintextClients(state fleet.State, rec fleet.Group, all []instance) string {
+func plaintextClients(state fleet.State, rec fleet.Group, all []health.Member) string {
 	var found []string
 	for _, name := range slices.Sorted(maps.Keys(state.Proxies)) {
 		p := state.Proxies[name]
@@ -216,8 +195,8 @@ func plaintextClients(state fleet.State, rec fleet.Group, all []instance) string
 		}
 	}
 	for _, i := range all {
-		if hosts := i.report.TLS.ClearClients; len(hosts) > 0 {
-			found = append(found, i.name+" from "+strings.Join(hosts, ", "))
+		if hosts := i.Last.TLS.ClearClients; len(hosts) > 0 {
+			found = append(found, nameOf(i)+" from "+strings.Join(hosts, ", "))
 		}
 	}
 	if len(found) == 0 {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // Nodes is the output of `nodes -o json`.
@@ -49,7 +50,7 @@ func NewNodes(name string, state fleet.State) Nodes {
 	out := Nodes{Fleet: name, Nodes: []Node{}}
 	names := slices.DeleteFunc(slices.Collect(maps.Keys(state.Reports)), func(node string) bool {
 		goals := state.Goals[node].Instances
-		return offline(state, node) && len(goals) > 0 && !slices.ContainsFunc(goals, func(g fleet.InstanceGoal) bool { return g.Assigned != fleet.Held })
+		return !health.IsOnline(state, node) && len(goals) > 0 && !slices.ContainsFunc(goals, func(g fleet.InstanceGoal) bool { return g.Assigned != fleet.Held })
 	})
 	if state.Spec != nil {
 		for _, g := range state.Spec.Spec.WithDefaults().Groups {
@@ -64,7 +65,7 @@ func NewNodes(name string, state fleet.State) Nodes {
 			Problem: problemOf(state, node), Engines: append(append([]fleet.EngineReport{}, r.Report.Engines...), r.Report.OtherEngines...),
 			Instances: []Instance{},
 		}
-		n.OK, n.Stale, n.Drained = n.Problem == "", offline(state, node), state.Goals[node].Drained
+		n.OK, n.Stale, n.Drained = n.Problem == "", !health.IsOnline(state, node), state.Goals[node].Drained
 		for _, i := range r.Report.Instances {
 			removed := func(g fleet.InstanceGoal) bool { return g.ID == i.ID && g.Assigned == fleet.Held }
 			if n.Stale && slices.ContainsFunc(state.Goals[node].Instances, removed) {
@@ -80,10 +81,6 @@ func NewNodes(name string, state fleet.State) Nodes {
 		out.Nodes = append(out.Nodes, n)
 	}
 	return out
-}
-
-func offline(state fleet.State, node string) bool {
-	return !state.Reports[node].Alive || state.WhyUnresponsive(node) != ""
 }
 
 func problemOf(state fleet.State, node string) string {

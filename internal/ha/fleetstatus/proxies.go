@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // CheckProxies passes when at least one proxy routes to the master, and no running proxy routes
@@ -77,7 +78,7 @@ const lastReported = "as last reported; its node's agent is offline"
 // may be dead: its session outlives it by up to 30 s.
 func onOfflineNode(state fleet.State, proxy string) bool {
 	_, isNode := state.Reports[proxy]
-	return isNode && offline(state, proxy)
+	return isNode && !health.IsOnline(state, proxy)
 }
 
 // masters returns the addresses of the group's masters, or nil if any is unknown.

@@ -1,5 +1,5 @@
-// Package health defines the group state that a topology's checks evaluate. Package
-// coordinator/assess derives that state from the nodes' reports.
+// Package health joins the instances' goals with their reports, and defines the group state that a topology's checks
+// evaluate. Package coordinator/assess derives that state.
 package health
 
 import (

@@ -2,9 +2,9 @@ package switchover
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // Instance is the goal and current report of a server or sentinel.
@@ -20,30 +20,20 @@ type Instance struct {
 
 // Instances returns a group's instances of one kind that should be running, sorted by node.
 func Instances(state fleet.State, group string, kind fleet.Kind) (out []Instance) {
-	for node, goal := range state.Goals {
-		for _, g := range goal.Instances {
-			if g.Group == group && g.Kind == kind && g.Assigned == fleet.Running {
-				out = append(out, instanceOf(state, node, g))
-			}
+	for _, m := range health.Members(state, group) {
+		if m.Goal.Kind != kind {
+			continue
 		}
+		in := Instance{Node: m.Node, Goal: m.Goal}
+		if m.Last.Under != "" {
+			in.Fixed = "the server on " + m.Node + " was adopted and still runs under " + m.Last.Under + "; " + fleet.MoveAdvice(group)
+		}
+		if report := m.Running(); report != nil {
+			in.Redis, in.Sentinel = report.Redis, report.Sentinel
+		}
+		out = append(out, in)
 	}
-	slices.SortFunc(out, func(a, b Instance) int { return strings.Compare(a.Node, b.Node) })
 	return out
-}
-
-func instanceOf(state fleet.State, node string, g fleet.InstanceGoal) Instance {
-	in, rec := Instance{Node: node, Goal: g}, state.Reports[node]
-	rep := rec.Report.Instance(g.ID)
-	switch {
-	case rep == nil:
-		return in
-	case rep.Under != "":
-		in.Fixed = "the server on " + node + " was adopted and still runs under " + rep.Under + "; " + fleet.MoveAdvice(g.Group)
-	}
-	if rec.Alive && state.WhyUnresponsive(node) == "" && rep.State == fleet.Running {
-		in.Redis, in.Sentinel = rep.Redis, rep.Sentinel
-	}
-	return in
 }
 
 // InStep reports whether the instance is a replica in sync with a.Master, which must not be nil. It

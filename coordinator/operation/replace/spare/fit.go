@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/text"
 )
 
@@ -41,7 +42,7 @@ func (l Lost) candidates(state fleet.State) []string {
 func (l Lost) whyUnfit(state fleet.State, spare string) string {
 	r, lost := state.Reports[spare].Report, state.Reports[l.Node].Report
 	switch {
-	case !isOnline(state, spare):
+	case !health.IsOnline(state, spare):
 		return "it is offline"
 	case r.Problem != "":
 		return r.Problem

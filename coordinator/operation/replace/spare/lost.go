@@ -46,7 +46,7 @@ func offline(state fleet.State) (lost []Lost) {
 	}
 	failed := 0
 	for _, node := range slices.Sorted(maps.Keys(groupsOn)) {
-		if _, joined := state.Reports[node]; !joined || isOnline(state, node) {
+		if _, joined := state.Reports[node]; !joined || health.IsOnline(state, node) {
 			continue
 		}
 		if !state.Drained(node) {
@@ -86,19 +86,15 @@ func (l Lost) GroupNames() (names []string) {
 // Takeovers returns the group's takeovers, except those whose dead node is a running member again.
 func Takeovers(state fleet.State, g fleet.GroupSpec) []fleet.Takeover {
 	return slices.DeleteFunc(slices.Clone(state.Groups[g.Name].Takeovers), func(t fleet.Takeover) bool {
-		return slices.Contains(g.AllNodes(), t.Node) && isOnline(state, t.Node)
+		return slices.Contains(g.AllNodes(), t.Node) && health.IsOnline(state, t.Node)
 	})
-}
-
-func isOnline(state fleet.State, node string) bool {
-	return state.Reports[node].Alive && state.WhyUnresponsive(node) == ""
 }
 
 // whyNotDead returns a reason unless each group allows a replacement, and its other nodes confirm the failure.
 func (l Lost) whyNotDead(parts fleet.Parts) string {
 	for _, g := range l.Groups {
 		state := parts.Of(g.Name)
-		others := slices.DeleteFunc(g.AllNodes(), func(node string) bool { return node == l.Node || isOnline(state, node) })
+		others := slices.DeleteFunc(g.AllNodes(), func(node string) bool { return node == l.Node || health.IsOnline(state, node) })
 		switch {
 		case g.ReplaceAfter == 0:
 			return "it also belongs to group " + g.Name + ", which has no replace_after"

@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // maxAdvised limits the offline nodes that get advice, which needs a plan for each.
@@ -138,7 +139,7 @@ func Advice(state fleet.State, group string) (out []fleetstatus.Advice) {
 func returned(state fleet.State, g fleet.GroupSpec) (out []fleetstatus.Advice) {
 	for _, t := range state.Groups[g.Name].Takeovers {
 		listed := slices.ContainsFunc(out, func(a fleetstatus.Advice) bool { return a.Node == t.Node })
-		if listed || slices.Contains(g.Nodes, t.Node) || !isOnline(state, t.Node) || state.IsSpare(t.Node) {
+		if listed || slices.Contains(g.Nodes, t.Node) || !health.IsOnline(state, t.Node) || state.IsSpare(t.Node) {
 			continue
 		}
 		command := "redfleet cluster scale " + g.Name + " --nodes " + strings.Join(append(slices.Clone(g.Nodes), t.Node), ",")
