@@ -13,7 +13,7 @@ import (
 )
 
 // agentEventTimeout is how long to wait for the new master's agent to record a failover and its cause.
-// Offline and older agents never do.
+// An offline agent never does.
 const agentEventTimeout = 10 * time.Second
 
 // masterTracker tracks the last known masters and the failovers that no agent has recorded.

@@ -65,9 +65,6 @@ func TestRefused(t *testing.T) {
 		"no masterauth":         {node: "n1", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Unmanaged) { r.Redis.MasterAuth = "" }, want: "masterauth of redis-server.service on n1"},
 		"another auth-pass":     {node: "n3", edit: func(_ *fleet.ReportRecord, _, s *fleet.Unmanaged) { s.Sentinel.Masters[0].AuthPass = "old" }, want: "has an auth-pass for"},
 		"sentinel with another": {node: "n1", edit: func(_ *fleet.ReportRecord, _, s *fleet.Unmanaged) { s.Password = "third" }, want: "some sentinels require a password"},
-		"two masters watched": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Unmanaged) {
-			s.Sentinel.Masters = append(s.Sentinel.Masters, fleet.UnmanagedMaster{Name: "other"})
-		}, ask: Ask{MasterName: "mymaster"}, want: "the agent on n2 is too old"},
 		"which master": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Unmanaged) {
 			s.Sentinel.Masters = append(s.Sentinel.Masters, fleet.UnmanagedMaster{Name: "other"})
 		}, want: "--master-name"},

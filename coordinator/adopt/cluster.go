@@ -114,7 +114,7 @@ func (s *search) checkView(i, first nodeInstance) {
 		switch other, found := s.member(peer.ID); {
 		case !found && s.refuseUnreadable(peer.Addr, fleet.KindRedis):
 		case !found:
-			s.refuse("the cluster has an instance at %s that no agent reports: join that node, or upgrade its agent; if the instance no "+
+			s.refuse("the cluster has an instance at %s that no agent reports: join that node; if the instance no "+
 				"longer exists, send CLUSTER FORGET %s to all others", peer.Addr, peer.ID)
 		case other.Addr != peer.Addr:
 			s.refuse("the cluster knows %s on %s as %s, but its agent reports %s: set the agent to the address that the cluster uses", other.Unit, other.node, peer.Addr, other.Addr)

@@ -13,7 +13,7 @@ func TestDifferentPrioritiesSuggestPreferredMaster(t *testing.T) {
 		"one is lowest":  {map[string]int{"n1": 100, "n2": 10, "n3": 50}, `nodes = ["n2"]`},
 		"two are lowest": {map[string]int{"n1": 100, "n2": 200, "n3": 100}, `nodes = ["n1", "n3"]`},
 		"all are equal":  {map[string]int{"n1": 50, "n2": 50, "n3": 50}, ""},
-		"an older agent": {map[string]int{"n1": 100, "n2": 10}, ""},
+		"one is unknown": {map[string]int{"n1": 100, "n2": 10}, ""},
 	} {
 		state := manualSetup()
 		for node, priority := range c.priorities {

@@ -22,9 +22,6 @@ func (s *search) addSharedSentinel(v sentinelView) {
 	}
 	marks := s.out.Adoption.Shared
 	marks.Sentinels = append(marks.Sentinels, fleet.Member{Node: v.node, Addr: v.nodeInstance.Addr, ID: v.Sentinel.MyID})
-	if v.Sentinel.Watches == 0 {
-		s.refuse("the sentinels monitor several masters, and the agent on %s is too old to adopt a group from shared sentinels: upgrade it", v.node)
-	}
 }
 
 // ownPort returns the first port for the group's own sentinels that is not known to be in use.

@@ -39,7 +39,7 @@ type Fleet struct {
 	Leader      *string       `json:"leader,omitempty"`
 	Halted      string        `json:"halted,omitempty"`
 	Failed      []fleet.Check `json:"failed"`
-	// Coordinators lists the running coordinators, except those of release 0.2.0 and earlier.
+	// Coordinators lists the running coordinators.
 	Coordinators []string `json:"coordinators,omitempty"`
 	// AsOf is omitted until Consul first responds.
 	AsOf time.Time `json:"as_of,omitzero"`

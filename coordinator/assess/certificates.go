@@ -114,11 +114,11 @@ func (v *view) tlsDrift(f *finding) {
 			keep = fleet.TLSOn
 		}
 		f.fail(fmt.Sprintf("TLS is at stage %s, but the stored spec has no tls%s; to keep TLS, apply a spec with tls = %q; a spec "+
-			"without it turns TLS off", is, droppedByOlderApply, keep))
+			"without it turns TLS off", is, seeSpecHistory, keep))
 	default:
 		f.fail(fmt.Sprintf("TLS is at stage %s, but the spec requires %s; run redfleet apply to change it", is, want))
 	}
 }
 
-// droppedByOlderApply names the usual reason why a stored spec lacks what a group runs with.
-const droppedByOlderApply = " (an older redfleet drops keys that it does not know; see redfleet spec history)"
+// seeSpecHistory follows a finding that the stored spec lacks what a group runs with.
+const seeSpecHistory = " (see redfleet spec history)"

@@ -142,8 +142,6 @@ func (v *view) checkPersistence(f *finding) {
 			f.fail(m.node, "cannot write its append-only file:", diskAdvice)
 		case r.SaveError && r.SaveStops && m == v.master:
 			f.fail(m.node, "cannot write its snapshot and refuses writes (MISCONF):", saveAdvice)
-		case r.SaveError && m == v.master: // older agents do not report SaveStops
-			f.fail(m.node, "cannot write its snapshot and, if it has save points, refuses writes (MISCONF):", saveAdvice)
 		case r.SaveError:
 			f.fail(m.node, "cannot write its snapshot:", saveAdvice)
 		}

@@ -197,13 +197,6 @@ func (v *view) addShards(a *fleet.Assessment) {
 	}
 }
 
-// withoutLayout returns the state of a cluster that an older coordinator recorded as a
-// single-master group.
-func (v *view) withoutLayout() (fleet.GroupState, string) {
-	return v.stateByMaster(), fmt.Sprintf("an older coordinator recorded this cluster without shards, so current agents reject any goal "+
-		"that includes it: upgrade all coordinators, run redfleet group remove %s, and apply again.", v.g.Name)
-}
-
 // unplacedState returns the state of a cluster that has no record.
 func (v *view) unplacedState() (fleet.GroupState, string) {
 	_, err := elect.Cluster(v.fleetState, v.g, "")

@@ -220,7 +220,7 @@ func TestClusterVerdicts(t *testing.T) {
 		}, "no master is running in shard 1; " + takeOver},
 		"the bus vouches": {six, func(state fleet.State) { at.Silence(state, "n1") }, "degraded: every slot is served, but n1: its agent does not answer Consul's check; the last report is 10s old."},
 		"an older coordinator made it": {crossed, func(state fleet.State) { at.EditGroup(state, func(g *fleet.Group) { g.Cluster = nil }) },
-			"degraded: an older coordinator recorded this cluster without shards, so current agents reject any goal that includes it: upgrade all coordinators, run redfleet group remove main, and apply again."},
+			"degraded: an older coordinator recorded this cluster without shards, so current agents reject any goal that includes it: run redfleet group remove main, and apply again."},
 	} {
 		state := tc.world()
 		tc.change(state)

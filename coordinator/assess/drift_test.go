@@ -9,8 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestDriftHasBothValues checks that drift shows the actual and desired values if reported. A 0.1.0
-// agent reports only names.
+// TestDriftHasBothValues checks that drift shows the actual and desired values if reported.
 func TestDriftHasBothValues(t *testing.T) {
 	for values, manual := range map[string][]fleet.Drifted{
 		"":                        nil,

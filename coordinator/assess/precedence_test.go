@@ -63,9 +63,9 @@ func TestWhatIsNamedFirst(t *testing.T) {
 		{"a replica's append-only file before its snapshot", assess.CheckPersistence, func(state fleet.State) {
 			at.Redis(state, "n2").Redis.AOFError, at.Redis(state, "n2").Redis.SaveError = true, true
 		}, "n2 cannot write its append-only file: " + checkDiskAdvice},
-		{"a master's snapshot may refuse writes", assess.CheckPersistence, func(state fleet.State) {
+		{"a master's snapshot stops no write", assess.CheckPersistence, func(state fleet.State) {
 			at.Redis(state, "n1").Redis.SaveError = true
-		}, "n1 cannot write its snapshot and, if it has save points, refuses writes (MISCONF): " + checkSaveAdvice},
+		}, "n1 cannot write its snapshot: " + checkSaveAdvice},
 		{"a master's snapshot refuses writes", assess.CheckPersistence, func(state fleet.State) {
 			at.Redis(state, "n1").Redis.SaveError, at.Redis(state, "n1").Redis.SaveStops = true, true
 		}, "n1 cannot write its snapshot and refuses writes (MISCONF): " + checkSaveAdvice},

@@ -27,7 +27,7 @@ func DuePromotions(state fleet.State, name string) (due []Promotion) {
 		if r == nil || v.whyNotPromoted(s, r, master) != "" || v.timeToPromotion(r) > 0 {
 			continue
 		}
-		due = append(due, Promotion{s.Number, v.shardMember(r), v.shardMember(master), r.wait().Discards(r.node)})
+		due = append(due, Promotion{s.Number, v.shardMember(r), v.shardMember(master), r.inst.Wait.Discards(r.node)})
 	}
 	return due
 }

@@ -100,7 +100,7 @@ func (v *view) checkSiteServers(f *health.Finding) {
 	for _, m := range live(v.servers) {
 		switch r := m.site(); {
 		case m.inst.Site == nil:
-			f.Fail("the agent on", m.node, "reports no site state: it has not accepted its goal, or runs an older version")
+			f.Fail("the agent on", m.node, "reports no site state: it has not accepted its goal")
 		case r.Rival:
 			f.Fail("both sites are active at the same epoch and accept writes: remove the group at one site and recreate it with standby = true")
 			return

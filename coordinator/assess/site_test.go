@@ -29,7 +29,7 @@ func TestVerdictsOnSites(t *testing.T) {
 		"one far behind":        {fleet.SiteStandby, on(func(r *fleet.SiteReport) { r.Behind = 32 << 20 }, "n2"), "degraded [CheckFails] 2 up 0: this site is the standby, but n2 is 32 MiB behind the other site"},
 		"two have no link":      {fleet.SiteStandby, on(cut, "n1", "n3"), "degraded [CheckFails] 2 up 0: this site is the standby, but n1 is not replicating from the other site (why); n3 is not"},
 		"none has":              {fleet.SiteStandby, on(cut, all...), "degraded [CheckFails] 0 down 0: this site is the standby, but n1 is not replicating from the other site (why)."},
-		"an old agent":          {fleet.SiteStandby, func(state fleet.State) { assesstest.Redis(state, "n2").Site = nil }, "the agent on n2 reports no site state"},
+		"no site state":         {fleet.SiteStandby, func(state fleet.State) { assesstest.Redis(state, "n2").Site = nil }, "the agent on n2 reports no site state"},
 		"fenced":                {fleet.SiteFenced, on(nil), "down [NoMaster] 2  0: this site is fenced because the other site was promoted at epoch 2"},
 		"stopped":               {fleet.SiteStopped, on(nil), "down [NoMaster] 2  0: replication stopped"},
 		"being promoted":        {fleet.SiteChoosing, on(nil), "down [NoMaster] 2  0: this site is being promoted"},

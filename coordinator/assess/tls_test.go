@@ -12,7 +12,7 @@ import (
 
 func TestTLSThatIsNotTheSpecs(t *testing.T) {
 	const differs = "TLS is at stage off, but the spec requires on"
-	const keep = ", but the stored spec has no tls (an older redfleet drops keys that it does not know; see redfleet spec history); to keep TLS, apply a spec with tls = "
+	const keep = ", but the stored spec has no tls (see redfleet spec history); to keep TLS, apply a spec with tls = "
 	dropped := func(stage fleet.TLSStage) func(fleet.State) {
 		return func(state fleet.State) {
 			state.Spec.Spec.Groups[0].TLS = ""

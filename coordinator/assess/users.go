@@ -19,7 +19,7 @@ func (v *view) usersDrift(f *finding) {
 		f.fail("the latest user changes have not reached every instance yet")
 		return
 	case v.rec.Phase == fleet.PhaseServing && len(has.Users) > 0 && len(v.g.Users) == 0:
-		f.fail("the group has the users " + text.List(fleet.UserNames(has.Users)) + ", but the stored spec has none" + droppedByOlderApply +
+		f.fail("the group has the users " + text.List(fleet.UserNames(has.Users)) + ", but the stored spec has none" + seeSpecHistory +
 			"; to keep them, apply a spec that lists them; a spec without them deletes them")
 	case v.rec.Phase == fleet.PhaseServing && (!fleet.SameUsers(has.Users, v.g.Users) || !slices.Equal(has.Default, v.g.DefaultRules()) ||
 		(has.Open != "") != v.g.OpensDefault()):

@@ -51,22 +51,12 @@ func (v *view) waiting() *member {
 	return slices.Concat(current, withKeys, all)[0]
 }
 
-// wait returns the wait that m reports. Agents up to version 0.5.0 do not mark an empty copy there.
-func (m *member) wait() *fleet.Wait {
-	w := *m.inst.Wait
-	w.Copies = slices.Clone(w.Copies)
-	for i, c := range w.Copies {
-		w.Copies[i].Empty = c.Empty || c.Node == m.node && !m.hasKeys()
-	}
-	return &w
-}
-
 // hasKeys reports false if m's report shows that it has no data.
 func (m *member) hasKeys() bool { return m.inst.Dataset == nil || m.inst.Dataset.Present }
 
 // describeWait describes why the copy on m does not lead. witness is a node that saw that copy fall behind, or "".
 func (v *view) describeWait(subject string, m *member, witness string) string {
-	wait, why := m.wait(), "which may have newer data"
+	wait, why := m.inst.Wait, "which may have newer data"
 	switch {
 	case !m.hasKeys():
 		why = "because the copy on " + m.node + " is empty"
@@ -89,7 +79,7 @@ func (m *member) howToContinue() string {
 		rule, warning = fence.RuleNoMajority, " First make sure that the missing nodes are down, and not serving behind a partition."
 	}
 	return fmt.Sprintf(" To continue from %s, run this there: redfleet fence %s --force %s. That discards %s.%s",
-		m.node, m.id, rule, m.wait().Discards(m.node), warning)
+		m.node, m.id, rule, m.inst.Wait.Discards(m.node), warning)
 }
 
 // explainMissingData describes a group or shard whose files no online node has, and how to start it empty.

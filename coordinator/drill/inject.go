@@ -100,7 +100,7 @@ func (r *drillRun) runOnNode(ctx context.Context) error {
 	r.o.Progress("running %s", strings.Join(full, " "))
 	ctx, cancel := context.WithTimeout(ctx, r.o.Timeout)
 	defer cancel()
-	return r.o.Effects.Do(ctx, LabelCommand, func(ctx context.Context) error {
+	return r.o.Effects.Do(ctx, labelCommand, func(ctx context.Context) error {
 		var output bytes.Buffer
 		cmd := exec.CommandContext(ctx, full[0], full[1:]...)
 		cmd.Stdout, cmd.Stderr = &output, &output

@@ -10,7 +10,6 @@ package drill
 import (
 	"context"
 	"errors"
-	"io"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -27,31 +26,10 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
-// Errors for use with errors.Is.
-var (
-	// ErrLocked means that another drill or switchover is running in the fleet.
-	ErrLocked = switchover.ErrLocked
-	// ErrRefused means that a precondition failed.
-	ErrRefused = switchover.ErrRefused
-	// ErrElsewhere means that the master is not on Options.From. It is returned together with
-	// ErrRefused.
-	ErrElsewhere = switchover.ErrElsewhere
-	// ErrNoEffect means that the fault had no visible effect before the timeout.
-	ErrNoEffect = errors.New("the drill had no effect before the timeout")
-)
+// ErrNoEffect means that the fault had no visible effect before the timeout.
+var ErrNoEffect = errors.New("the drill had no effect before the timeout")
 
-// The labels of a drill's effects.
-const (
-	LabelLock                 = switchover.LabelLock
-	LabelUnlock               = switchover.LabelUnlock
-	LabelAsked                = switchover.LabelEvent
-	LabelCommand effect.Label = "drill: run the command on the master's machine"
-)
-
-// Labels returns the effect labels of drills and switchovers.
-func Labels() []effect.Label {
-	return append([]effect.Label{LabelLock, LabelUnlock, LabelCommand, LabelAsked}, switchover.Labels()...)
-}
+const labelCommand effect.Label = "drill: run the command on the master's machine"
 
 // Options configures a drill.
 type Options struct {
@@ -93,18 +71,14 @@ type Options struct {
 	// starting, if set, is called just before this process pauses writes.
 	starting func()
 	Effects  effect.Runner
-	// Random is replaced by the simulation; nil is crypto/rand.
-	Random io.Reader
 	// Progress reports progress.
 	Progress func(format string, args ...any)
-	// Moved, if set, is called when only recovery remains, so that other switchovers can start.
-	Moved func()
 }
 
 // Runner returns the runner for the drill's lock, checks and switchover.
 func (o Options) Runner() switchover.Runner {
 	return switchover.Runner{Client: o.Client, Fleet: o.Fleet, Key: o.Key, Network: o.Network,
-		Effects: o.Effects, Random: o.Random, Progress: o.Progress, Starting: o.starting, Moved: o.Moved,
+		Effects: o.Effects, Progress: o.Progress, Starting: o.starting,
 		Fault: switchover.Fault{Shard: o.Shard, Crash: o.Kind.OnNode(), Outage: o.Cut}}
 }
 
@@ -117,9 +91,6 @@ func (o Options) Request() fleet.Operation {
 	op.Drill = o.Drill
 	return op
 }
-
-// Finding is the result of Check.
-type Finding = switchover.Finding
 
 // Outcome is the result of a drill.
 type Outcome struct {

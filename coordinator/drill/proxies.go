@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/switchover"
 	"github.com/redfleet/redfleet/internal/drill/recorder"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
@@ -38,7 +39,7 @@ func addProxies(
 	}
 	for _, addr := range o.Proxies {
 		if err := add(addr.String(), addr); err != nil {
-			return fmt.Errorf("%w: cannot reach --proxy %s: %w", ErrRefused, addr, err)
+			return fmt.Errorf("%w: cannot reach --proxy %s: %w", switchover.ErrRefused, addr, err)
 		}
 	}
 	host, _ := os.Hostname()
@@ -58,7 +59,7 @@ func addProxies(
 	if len(proxies) == 0 {
 		return fmt.Errorf("%w: the guarantee of group %q can be verified only through a proxy, and this host "+
 			"reaches none on the group's nodes; name one with --proxy HOST:PORT (see: redfleet status)",
-			ErrRefused, o.Group)
+			switchover.ErrRefused, o.Group)
 	}
 	clients.Proxies, clients.ProxyPause = proxies, writePause
 	if state.TLSMode(o.Group).Stage != fleet.TLSOn {

@@ -34,16 +34,11 @@ const (
 	pollInterval = 250 * time.Millisecond
 )
 
-// Check checks whether the drill may start. It changes nothing.
-func Check(ctx context.Context, o Options) (Finding, error) {
-	return o.Runner().Check(ctx, o.Request())
-}
-
-// Run performs the drill under the lock. It repeats Check first, since the group may have changed
+// Run performs the drill under the lock. It repeats the checks first, since the group may have changed
 // after the operator confirmed. A started drill always returns a report, even with an error.
 func Run(ctx context.Context, o Options) (out Outcome, err error) {
 	runner, request := o.Runner(), o.Request()
-	err = runner.WithLock(ctx, request, func(ctx context.Context, f Finding, session string) (err error) {
+	err = runner.WithLock(ctx, request, func(ctx context.Context, f switchover.Finding, session string) (err error) {
 		ctx, cancel := ctxtime.WithIdleTimeout(ctx, runner.LockTTL(request), o.lastAdvance)
 		defer cancel()
 		out, err = runLocked(ctx, o, f, session)
@@ -55,7 +50,7 @@ func Run(ctx context.Context, o Options) (out Outcome, err error) {
 // drillRun is a running drill.
 type drillRun struct {
 	o     Options
-	f     Finding
+	f     switchover.Finding
 	group switchover.Observer
 	// session holds the lock.
 	session string
@@ -65,7 +60,7 @@ type drillRun struct {
 	broken []string
 }
 
-func runLocked(ctx context.Context, o Options, f Finding, session string) (Outcome, error) {
+func runLocked(ctx context.Context, o Options, f switchover.Finding, session string) (Outcome, error) {
 	password, via := f.Access()
 	at := time.Now()
 	clients := recorderOptions(f.Target, password)
@@ -143,10 +138,10 @@ func (r *drillRun) measureBaseline(ctx context.Context) error {
 	}
 	if n, last := r.r.Acknowledged(); n == 0 || r.r.Now()-last > time.Second {
 		return fmt.Errorf("%w: the drill's test writes are not acknowledged; check that this host can reach the servers and sentinels of group %q",
-			ErrRefused, r.o.Group)
+			switchover.ErrRefused, r.o.Group)
 	}
 	if writer := r.r.Stuck(0); writer != "" {
-		return fmt.Errorf("%w: the writes of test client %s are not acknowledged; see: redfleet status %s", ErrRefused, writer, r.o.Group)
+		return fmt.Errorf("%w: the writes of test client %s are not acknowledged; see: redfleet status %s", switchover.ErrRefused, writer, r.o.Group)
 	}
 	return nil
 }

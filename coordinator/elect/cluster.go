@@ -60,10 +60,10 @@ func Unfit(state fleet.State, g fleet.GroupSpec, nodes []string) error {
 		// unit.
 		onBus := slices.IndexFunc(r.Foreign, func(u fleet.Unmanaged) bool { return isClusterPort(g, u.Addr.Port-fleet.BusOffset) })
 		switch {
-		case r.Cores == 0:
-			stop.Found = "the agent on " + node + " runs an older version"
-			stop.Why = "it does not support clusters"
-			stop.Do = "upgrade it"
+		case r.Node == "":
+			stop.Found = node + " has no readable report"
+			stop.Why = "its engine and ports are unknown"
+			stop.Do = "check its agent"
 		case strings.HasPrefix(version, "6."):
 			stop.Found = fmt.Sprintf("%s has %s %s", node, g.Engine, version)
 			stop.Why = "a cluster needs 7.0 or later"

@@ -48,7 +48,6 @@ func TestClusterIsRefused(t *testing.T) {
 		"data": {func(r *fleet.Report, _ *fleet.GroupSpec) {
 			r.Instances = []fleet.InstanceReport{{Group: at.Group, Kind: fleet.KindRedis, Dataset: &fleet.Dataset{Present: true}}}
 		}, elect.ErrUnfit, "found existing data for group main on n2", "redfleet group purge main"},
-		"an old agent":  {func(r *fleet.Report, _ *fleet.GroupSpec) { r.Cores = 0 }, elect.ErrUnfit, "the agent on n2 runs an older version", "upgrade it"},
 		"an old engine": {version("6.2.14"), elect.ErrUnfit, "n2 has redis 6.2.14", "needs 7.0 or later"},
 		"mixed engines": {version("7.2.4"), elect.ErrUnfit, "n2 has redis 7.2.4, but n1 has 7.0.15", "install the same version on all"},
 		"another patch": {change: version("7.0.9")},
@@ -91,7 +90,7 @@ func TestFirstFaultOfANode(t *testing.T) {
 		{func() { g.Cluster.Announce = fleet.AnnounceHostname }, "announce_hostname"},
 		{func() { r.Engines[0].Version = "7.2.4" }, "an older engine"},
 		{func() { r.Engines[0].Version = "6.2.6" }, "7.0 or later"},
-		{func() { r.Cores = 0 }, "an older version"},
+		{func() { r = fleet.Report{} }, "no readable report"},
 	} {
 		step.harm()
 		state.Reports["n2"] = fleet.ReportRecord{Report: r}

@@ -15,7 +15,7 @@ import (
 const (
 	// pollInterval is the polling interval for awaited reports that may not update a news key.
 	pollInterval = 10 * time.Second
-	// Every auditInterval, 1/auditParts of the reports are reread to detect agent downgrades and
+	// Every auditInterval, 1/auditParts of the reports are reread to detect missing news keys and
 	// manual edits.
 	auditInterval = time.Minute
 	auditParts    = 10
@@ -27,7 +27,7 @@ type audit struct {
 	part            int
 	// silent lists the nodes that do not answer Consul's checks. Any new report clears that state.
 	silent []string
-	// missing is set if a node has yet to report. An older agent would write no news key.
+	// missing is set if a node has yet to report. An agent with an older token would write no news key.
 	missing bool
 }
 

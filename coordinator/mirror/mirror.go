@@ -71,8 +71,8 @@ func (p *partition) newest(entries []consul.Entry) (index uint64) {
 // offlineAgentGrace is how long an offline agent that writes no news key prevents mirroring.
 const offlineAgentGrace = time.Hour
 
-// Fits reports whether a fleet can be mirrored. Every agent must write a news key, which older
-// agents and tokens cannot. No watched prefix may be empty, since its watch would wake on every
+// Fits reports whether a fleet can be mirrored. Every agent must write a news key, which a token with
+// an older policy cannot. No watched prefix may be empty, since its watch would wake on every
 // Consul write (hazard K4).
 func Fits(k fleet.Keys, entries []consul.Entry, state fleet.State) bool {
 	for _, r := range state.Reports {

@@ -102,8 +102,7 @@ func keepRemoved(goals map[string]*fleet.Goal, state fleet.State, group string) 
 }
 
 // addRemoved keeps a removed instance in its node's goal until the agent has stopped it and
-// released its directory. An offline node comes back running the instance, and older agents never
-// release the directory.
+// released its directory. An offline node comes back running the instance.
 func addRemoved(goals map[string]*fleet.Goal, state fleet.State, node string, inst fleet.InstanceGoal) {
 	seen := health.Observe(state, node, inst.ID)
 	free := seen.Online() && Down(state, node, inst) && seen.Last.GroupID == ""

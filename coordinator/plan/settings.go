@@ -11,8 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
-// settingsTurnTimeout limits how long a settings change waits for earlier servers, since older agents do not
-// apply settings live.
+// settingsTurnTimeout limits how long a settings change waits for earlier servers.
 const settingsTurnTimeout = 15 * time.Second
 
 // Servers returns the current goals of the group's servers on a node. Only a cluster can have

@@ -19,8 +19,7 @@ const (
 	labelAnnounce effect.Label = "coordinator: hold the lock that lists it"
 )
 
-// announcements returns the prefix of the coordinators' locks. Leaders of release 0.2.0 would delete them from any
-// other prefix that coordinators share. No receiver's name contains a dot.
+// announcements returns the prefix of the coordinators' locks. No receiver's name contains a dot.
 func announcements(k fleet.Keys) string { return k.Receivers() + ".coordinators/" }
 
 // Announce lists a coordinator in Picture.Coordinators until ctx is done. It writes only when it starts and stops; in

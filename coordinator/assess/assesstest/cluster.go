@@ -190,27 +190,6 @@ func StopMember(state fleet.State, member fleet.ShardMember) {
 	fail(state, []fleet.ShardMember{member})
 }
 
-// Revive restarts a member as a replica, or as master if its shard has none.
-func Revive(state fleet.State, member fleet.ShardMember) {
-	for _, o := range Layout(state).Members() {
-		if i := At(state, o); i != nil && i.Redis != nil {
-			i.Redis.Cluster.Failing = slices.DeleteFunc(i.Redis.Cluster.Failing, func(id string) bool { return id == member.ID })
-		}
-	}
-	Edit(state, member.Node, func(r *fleet.ReportRecord) {
-		r.Report.At = Now().Add(-5 * time.Second)
-		r.Report.Instances = slices.DeleteFunc(r.Report.Instances, func(i fleet.InstanceReport) bool { return i.ID == member.Instance(Group) })
-	})
-	_, s, _ := Layout(state).Member(member.ID)
-	start(state, s, member)
-	for _, o := range Layout(state).Members() {
-		if !slices.Contains(running(state, Layout(state).Members()), o) {
-			ClusterReport(state, member).Failing = append(ClusterReport(state, member).Failing, o.ID)
-		}
-	}
-	relink(state)
-}
-
 func membersOn(state fleet.State, nodes ...string) []fleet.ShardMember {
 	return slices.DeleteFunc(Layout(state).Members(), func(s fleet.ShardMember) bool { return !slices.Contains(nodes, s.Node) })
 }

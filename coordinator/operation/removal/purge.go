@@ -50,8 +50,7 @@ func purge(state fleet.State, op fleet.Operation, o operation.Options) (operatio
 		return operation.Finish(state, op, false, outcome)
 	}
 	if o.Late {
-		return operation.Finish(state, op, true, "data is still on "+strings.Join(nodes, ", ")+"; see redfleet events, and check that the agent there is "+
-			"newer than version 0.1.0")
+		return operation.Finish(state, op, true, "data is still on "+strings.Join(nodes, ", ")+"; see redfleet events")
 	}
 	return operation.Wait(op, "waiting for "+strings.Join(nodes, ", "))
 }

@@ -22,7 +22,7 @@ func TestPurge(t *testing.T) {
 		"a group that is there":  {group: assesstest.Group, phase: fleet.OperationPending, want: "refused group main exists in the fleet, so no more of its data will be deleted"},
 		"or is there again":      {group: assesstest.Group, phase: fleet.OperationRunning, want: "refused group main exists in the fleet, so no more of its data will be deleted"},
 		"it waits":               {group: "old", phase: fleet.OperationRunning, left: true, want: "begun waiting for n2"},
-		"not for ever":           {group: "old", phase: fleet.OperationRunning, left: true, late: true, want: "refused data is still on n2; see redfleet events, and check that the agent there is newer than version 0.1.0"},
+		"not for ever":           {group: "old", phase: fleet.OperationRunning, left: true, late: true, want: "refused data is still on n2; see redfleet events"},
 		"nor for one that's off": {group: "old", phase: fleet.OperationRunning, left: true, away: true, want: "done deleted the data of group old, except on n2, where the agent is not reporting; run the purge again when it returns"},
 		"all is gone":            {group: "old", phase: fleet.OperationRunning, late: true, want: "done deleted the data of group old"},
 	} {

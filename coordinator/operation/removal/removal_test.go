@@ -196,24 +196,6 @@ func TestARemovalBegins(t *testing.T) {
 	}
 }
 
-// TestWhatTheFirstReleaseCannotCarryOut checks that these operations use phases that a 0.1.0
-// coordinator refuses as unknown. It ignores the kind of a started operation, so it would otherwise
-// restart a removed group and report success.
-func TestWhatTheFirstReleaseCannotCarryOut(t *testing.T) {
-	known := []fleet.OperationPhase{"made", "leaving", "forgetting", "settling", "done"}
-	for _, kind := range []fleet.OperationKind{fleet.OperationRemove, fleet.OperationRemake, fleet.OperationSettings} {
-		f := operationtest.New(t, fleet.Sentinel, 3)
-		if kind == fleet.OperationRemake {
-			assesstest.EditGroup(f.W, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting })
-		}
-		f.W.Operations["r0"] = asked(f, kind)
-		s, _ := f.Next(operation.Options{})
-		if len(s.Operations) != 1 || slices.Contains(known, s.Operations[0].Phase) {
-			t.Errorf("%s begins with %+v", kind, s.Operations)
-		}
-	}
-}
-
 // TestOnlyWhatNeverServedIsRecreated checks that a remake skips a group that has started serving,
 // and still takes down the other.
 func TestOnlyWhatNeverServedIsRecreated(t *testing.T) {

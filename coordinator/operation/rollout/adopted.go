@@ -20,7 +20,6 @@ func (g group) moveSentinels() (_ decision, decided bool) {
 			if rep.Under != "" || rep.Sentinel == nil || rep.Sentinel.Restarted < g.rec.Settings.Change {
 				return g.wait("the sentinel on "+i.node+" has not moved to redfleet's unit yet", rep.Reason), true
 			}
-		case rep.Under != "" && !rep.Movable: // its agent is too old
 		case i.goal.Adopted != nil && !i.goal.Adopted.Moved && !rep.Moved:
 			unmoved = append(unmoved, i.node)
 		}

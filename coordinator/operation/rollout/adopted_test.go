@@ -30,7 +30,6 @@ func TestRestartMovesAdoptedSentinels(t *testing.T) {
 				toldAt[node] = f.Now
 			}
 			report.Under, report.Moved, report.Sentinel.Restarted = "old.service", false, 0
-			report.Movable = true
 			switch {
 			case goal.Restart == 0:
 			case f.Now.Sub(toldAt[node]) < 10*time.Second:

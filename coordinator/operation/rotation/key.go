@@ -23,9 +23,9 @@ func nodesNeedingKey(state fleet.State) []string {
 	return slices.Compact(nodes)
 }
 
-// Older returns the nodes whose agents cannot read a file with two keys.
+// Older returns the nodes that need the fleet key and have no readable report.
 func Older(state fleet.State, without []string) []string {
-	return slices.DeleteFunc(outside(nodesNeedingKey(state), without), func(node string) bool { return !hasOldAgent(state, node) })
+	return slices.DeleteFunc(outside(nodesNeedingKey(state), without), func(node string) bool { return !keysUnknown(state, node) })
 }
 
 // Lacking returns a message naming the nodes without the private key for recipient, or "" if all

@@ -81,25 +81,6 @@ func recoverSecret(state fleet.State, offered []offer, o operation.Options) (ope
 	return operation.Step{}, false
 }
 
-// recoverSecretParts restores a secret's lost certificates and users from the newest offer. It keeps the
-// passwords, so that a rotation can continue.
-func recoverSecretParts(state fleet.State, offered []offer, o operation.Options) (operation.Step, bool) {
-	slices.SortStableFunc(offered, func(a, b offer) int { return cmp.Compare(b.Version, a.Version) })
-	for _, kept := range offered {
-		sec, waits := secretOf(state, kept.Group, o)
-		if waits != "" || !sec.Lacks(kept.Secret) {
-			continue
-		}
-		sec.TLS, sec.Users = cmp.Or(sec.TLS, kept.TLS), cmp.Or(sec.Users, kept.Users)
-		sec.Version++
-		if sec, err := o.Secrets.Reseal(sec, sec.Recipient); err == nil {
-			return putBack(state, sec, o, fleet.Event{Node: kept.node, What: "recovered the certificates and users in the secret of group " + kept.Group + " from " + kept.node,
-				Why: "an older coordinator wrote the secret without them; upgrade redfleet on all coordinators"}), true
-		}
-	}
-	return operation.Step{}, false
-}
-
 func putBack(state fleet.State, sec fleet.Secret, o operation.Options, event fleet.Event) operation.Step {
 	event.At, event.Group = state.Now, sec.Group
 	s := operation.Step{Events: []fleet.Event{event}}

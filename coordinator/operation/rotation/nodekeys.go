@@ -147,7 +147,7 @@ func prepare(state fleet.State, op fleet.Operation, o operation.Options) (operat
 	late := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return len(Unready(state, []string{node})) == 0 })
 	members := slices.DeleteFunc(health.AllMembers(state), func(m health.Member) bool { return !slices.Contains(op.Groups, m.Goal.Group) })
 	for _, node := range nodesBehind(state, members) {
-		if health.IsOnline(state, node) && !hasOldAgent(state, node) && !slices.Contains(late, node) {
+		if health.IsOnline(state, node) && !keysUnknown(state, node) && !slices.Contains(late, node) {
 			late = append(late, node)
 		}
 	}

@@ -22,16 +22,15 @@ func nodesWith(members []health.Member, such func(health.Member) bool) (nodes []
 	return slices.Compact(nodes)
 }
 
-// hasOldAgent reports whether the node's agent predates rotation. Such an agent fetches and reports a
-// secret without applying it.
-func hasOldAgent(state fleet.State, node string) bool {
+// keysUnknown reports whether the node has no readable report, which would list its keys.
+func keysUnknown(state fleet.State, node string) bool {
 	return len(state.Reports[node].Report.Keys) == 0
 }
 
 // nodesBehind returns the nodes with an instance that lacks its group's newest secret.
 func nodesBehind(state fleet.State, members []health.Member) []string {
 	return nodesWith(members, func(i health.Member) bool {
-		return i.Last.SecretVersion < state.Groups[i.Goal.Group].CredentialsVersion || hasOldAgent(state, i.Node)
+		return i.Last.SecretVersion < state.Groups[i.Goal.Group].CredentialsVersion || keysUnknown(state, i.Node)
 	})
 }
 
@@ -61,8 +60,6 @@ func awaited(state fleet.State, op fleet.Operation, group string) string {
 		named := slices.Contains(op.Rotation.Without, node)
 		switch {
 		case named && !runs(assess.Group(state, group), node):
-		case hasOldAgent(state, node) && health.IsOnline(state, node):
-			return "waiting for " + node + ", whose agent is too old to support rotation; upgrade redfleet there"
 		case health.IsOnline(state, node):
 			return "waiting for " + node
 		case named:
@@ -127,8 +124,9 @@ func Refused(state fleet.State, sec fleet.Secret, how fleet.Rotation) string {
 	if sec.Second() != "" {
 		return how.Whose(group) + " already has two passwords; first run redfleet credentials finish " + how.Args(group)
 	}
-	if nodes := outside(nodesWith(health.Members(state, group), func(i health.Member) bool { return hasOldAgent(state, i.Node) }), how.Without); len(nodes) > 0 {
-		return "no agent that supports rotation has reported from " + strings.Join(nodes, ", ") + "; upgrade redfleet there first, or exclude an offline node with --without"
+	unknown := nodesWith(health.Members(state, group), func(i health.Member) bool { return keysUnknown(state, i.Node) })
+	if nodes := outside(unknown, how.Without); len(nodes) > 0 {
+		return "no agent has reported from " + strings.Join(nodes, ", ") + "; start it first, or exclude an offline node with --without"
 	}
 	if nodes := nodesWith(health.Members(state, group), logsPasswords); len(nodes) > 0 {
 		return "the sentinels on " + strings.Join(nodes, ", ") + " run Redis 6, which would write the new password into its log; upgrade the group's engine to 7.0 or newer first"

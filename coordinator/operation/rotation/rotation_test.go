@@ -56,13 +56,6 @@ func TestWhomItWaitsFor(t *testing.T) {
 		f.stuck["n3"] = true
 		f.W.Silent = map[string]fleet.MissedCheck{fleet.QualifiedID("n3", "redis-main-6379"): {Why: "no answer", Index: 1 << 40}}
 	}
-	first := func(f *fixture) {
-		f.edit = func(r *fleet.Report) {
-			if r.Node == "n3" {
-				r.Keys = nil
-			}
-		}
-	}
 	failover := func(phase fleet.OperationPhase, kind fleet.OperationKind, group string) func(*fixture) {
 		return func(f *fixture) {
 			f.W.Operations["f"] = fleet.Operation{ID: "f", Kind: kind, Phase: phase, Groups: []string{group}, Paused: "somebody"}
@@ -79,7 +72,6 @@ func TestWhomItWaitsFor(t *testing.T) {
 		"and named":                        {silent, []string{"n3"}, "start the agent or stop the instances"},
 		"one that is named and runs":       {func(f *fixture) { f.stuck["n3"] = true }, []string{"n3"}, "waiting for n3"},
 		"one that is named and off":        {func(f *fixture) { f.Dead["n3"] = true }, []string{"n3"}, ""},
-		"an agent that was downgraded":     {first, nil, "upgrade redfleet there"},
 		"a node without a report":          {func(f *fixture) { f.Dead["n3"] = true; delete(f.W.Reports, "n3") }, nil, notReporting},
 		"a failover":                       {failover(fleet.OperationRunning, fleet.OperationFailover, "main"), nil, "waiting for switchover f"},
 		"that of a shard":                  {failover(fleet.OperationRunning, fleet.OperationShardFailover, "main"), nil, "waiting for switchover f"},
@@ -122,7 +114,6 @@ func TestWhatRunsIsNotLeftOut(t *testing.T) {
 		f.edit = func(r *fleet.Report) {
 			for i := range r.Instances {
 				if in := &r.Instances[i]; r.Node == c.node && slices.Contains(c.down, in.Kind) {
-					r.Keys = nil // the agent's support for rotation is irrelevant
 					in.State, in.Redis, in.Sentinel, in.Unit = fleet.Held, nil, nil, fleet.UnitStatus{State: fleet.UnitInactive}
 				}
 			}
@@ -185,11 +176,7 @@ func TestBack(t *testing.T) {
 func TestRefused(t *testing.T) {
 	t.Parallel()
 	next := fleet.Rotation{Sealed: "new@k1"}
-	first := func(f *fixture) {
-		r := f.W.Reports["n2"]
-		r.Report.Keys = nil
-		f.W.Reports["n2"] = r
-	}
+	unreported := func(f *fixture) { delete(f.W.Reports, "n2") }
 	adopted := func(goal, report bool) func(*fixture) {
 		return func(f *fixture) {
 			f.OnEachGoal(func(g *fleet.InstanceGoal) { g.Adopted = &fleet.Origin{Moved: goal} }, "n2")
@@ -200,7 +187,7 @@ func TestRefused(t *testing.T) {
 	}
 	open := func(kind fleet.OperationKind, phase fleet.OperationPhase) func(*fixture) {
 		return func(f *fixture) {
-			first(f)
+			unreported(f)
 			f.W.Operations["r"] = fleet.Operation{Kind: kind, Phase: phase, Groups: []string{"main"}}
 		}
 	}
@@ -209,17 +196,17 @@ func TestRefused(t *testing.T) {
 		how     fleet.Rotation
 		message string
 	}{
-		"back after the end": {first, fleet.Rotation{Back: true}, "are not stored"},
-		"nothing to finish":  {open(fleet.OperationRekey, fleet.OperationRunning), fleet.Rotation{}, "no rotation is in progress"},
-		"nothing has begun":  {open(fleet.OperationRotate, fleet.OperationPending), fleet.Rotation{}, "no rotation is in progress"},
-		"the last step":      {open(fleet.OperationRotate, fleet.OperationClosing), fleet.Rotation{}, ""},
-		"the first release":  {first, next, "has reported from n2;"},
-		"which is left out":  {first, fleet.Rotation{Sealed: "new@k1", Without: []string{"n2"}}, ""},
+		"back after the end":      {unreported, fleet.Rotation{Back: true}, "are not stored"},
+		"nothing to finish":       {open(fleet.OperationRekey, fleet.OperationRunning), fleet.Rotation{}, "no rotation is in progress"},
+		"nothing has begun":       {open(fleet.OperationRotate, fleet.OperationPending), fleet.Rotation{}, "no rotation is in progress"},
+		"the last step":           {open(fleet.OperationRotate, fleet.OperationClosing), fleet.Rotation{}, ""},
+		"a node without a report": {unreported, next, "has reported from n2;"},
+		"which is left out":       {unreported, fleet.Rotation{Sealed: "new@k1", Without: []string{"n2"}}, ""},
 		"which has left": {func(f *fixture) {
-			first(f)
+			unreported(f)
 			f.OnEachGoal(func(g *fleet.InstanceGoal) { g.Assigned = fleet.Held }, "n2")
 		}, next, ""},
-		"which has other groups": {func(f *fixture) { first(f); f.OnEachGoal(func(g *fleet.InstanceGoal) { g.Group = "more" }, "n2") }, next, ""},
+		"which has other groups": {func(f *fixture) { unreported(f); f.OnEachGoal(func(g *fleet.InstanceGoal) { g.Group = "more" }, "n2") }, next, ""},
 		"Redis 6":                {func(f *fixture) { f.W.Reports["n2"].Report.Instances[1].Sentinel.Version = "6.2.6" }, next, "sentinels on n2 run Redis 6"},
 		"shared sentinels":       {func(f *fixture) { f.W.Groups["main"] = fleet.Group{Adopted: &fleet.Adoption{Shared: &fleet.Shared{}}} }, next, "adopt main --leave-shared"},
 		"adopted":                {adopted(false, false), next, "runs on n2 from files"},

@@ -100,7 +100,7 @@ func TestUsersWaitForProxies(t *testing.T) {
 	}
 	avoids := false
 	f.W.Proxies = map[string]fleet.ProxyRecord{"p1": proxy(true, "main", &avoids), "stopped": proxy(false, "main", new(false)),
-		"elsewhere": proxy(true, "other", new(false)), "older": proxy(true, "main", nil)}
+		"elsewhere": proxy(true, "other", new(false))}
 	spec := &f.W.Spec.Spec.Groups[0]
 
 	spec.DefaultUser = &fleet.DefaultUserSpec{Commands: []string{"+@all -@dangerous"}}

@@ -145,7 +145,6 @@ func TestPlans(t *testing.T) {
 				r.Instances = []fleet.InstanceReport{{ID: "x", Group: at.Group, Dataset: &fleet.Dataset{Present: true}}}
 			})
 		}, "n7 has data of another group with the same name in directory x: move it away first"},
-		"an old agent": {func(f *fixture) { newcomer(f, func(r *fleet.Report) { r.Cores = 0 }) }, "the agent on n7 runs an older version: it does not support clusters; upgrade it"},
 		"another engine": {func(f *fixture) {
 			newcomer(f, func(r *fleet.Report) { r.Engines = []fleet.EngineReport{{Name: fleet.EngineRedis, Version: "9.9.9"}} })
 		}, "n7 has redis 9.9.9, but n6 has…"},

@@ -172,7 +172,7 @@ func describeWhenApplied(m health.Member) string {
 	switch {
 	case !m.Online():
 		return "not reporting, to be updated on return"
-	case m.Last.Unit.State == fleet.UnitActive && (m.Last.Under == "" || m.Last.Movable):
+	case m.Last.Unit.State == fleet.UnitActive:
 		return "delayed, to be updated while running"
 	}
 	return "to be updated at the next start"

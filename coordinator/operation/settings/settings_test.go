@@ -150,10 +150,6 @@ func TestWhoHasTheSettings(t *testing.T) {
 			r := assesstest.Redis(f.W, "n2")
 			r.State, r.Redis, r.Unit.State = fleet.Held, nil, fleet.UnitInactive
 		}, outcome: atStart},
-		"an adopted one has not moved": {edit: after(30*time.Second, func(f *operationtest.Fleet) {
-			late(f)
-			assesstest.Redis(f.W, "n2").Under = "redis-server.service"
-		}), outcome: atStart},
 		"a node that left the group gets none": {edit: func(f *operationtest.Fleet) {
 			late(f)
 			inGoal(f, "n2", func(g *fleet.InstanceGoal) { g.Assigned = fleet.Held })

@@ -202,7 +202,6 @@ func TestAStageThatKeepsFailingHalts(t *testing.T) {
 		"a new coordinator":      {func(fixture, *fleet.InstanceReport) {}, true, false, time.Minute - 1},
 		"no error":               {func(_ fixture, i *fleet.InstanceReport) { i.TLS.Waits = "" }, true, false, time.Hour},
 		"its master is behind":   {func(_ fixture, i *fleet.InstanceReport) { i.TLS.Waits = fleet.WaitsForMaster }, true, false, time.Hour},
-		"the same under 0.2.0":   {func(_ fixture, i *fleet.InstanceReport) { i.TLS.Waits = "its master goes first" }, true, false, time.Hour},
 		"the server is starting": {func(_ fixture, i *fleet.InstanceReport) { i.State = fleet.Held }, true, false, time.Hour},
 		"the agent is offline": {func(tw fixture, _ *fleet.InstanceReport) {
 			assesstest.Edit(tw.W, "n2", func(r *fleet.ReportRecord) { r.Alive = false })

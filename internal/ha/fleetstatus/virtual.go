@@ -27,18 +27,16 @@ func virtualAddressChecks(state fleet.State, a fleet.Assessment) (checks []fleet
 	return checks
 }
 
-// virtualAddressCheck passes if exactly one running proxy has the address. It also passes if none is known to have it
-// and some proxies are too old to report it.
+// virtualAddressCheck passes if exactly one running proxy has the address.
 func virtualAddressCheck(state fleet.State, group, address string, proxies []fleet.ProxyRecord) fleet.Check {
-	var holders, unknown []string
+	var holders []string
 	for _, p := range proxies {
 		switch r := p.Report; {
 		case !p.Alive || r.State == fleet.ProxyStopped:
-		case r.HoldsVirtual == nil:
-			unknown = append(unknown, r.Name)
-		case *r.HoldsVirtual && onOfflineNode(state, r.Name):
+		case r.HoldsVirtual == nil || !*r.HoldsVirtual:
+		case onOfflineNode(state, r.Name):
 			holders = append(holders, r.Name+" ("+lastReported+")")
-		case *r.HoldsVirtual:
+		default:
 			holders = append(holders, r.Name)
 		}
 	}
@@ -49,9 +47,6 @@ func virtualAddressCheck(state fleet.State, group, address string, proxies []fle
 	case len(holders) > 1:
 		c.Seen = fmt.Sprintf("%s is on several nodes: %s. Check that VRRP passes between them, or set unicast_peer in /etc/redfleet/keepalived.conf",
 			address, strings.Join(holders, ", "))
-	case len(unknown) > 0:
-		c.OK = true
-		c.Seen = fmt.Sprintf("not checked: these proxies are too old to report whether they have %s: %s", address, strings.Join(unknown, ", "))
 	default:
 		c.Seen = fmt.Sprintf("no running proxy of the group has %s. On the proxies' nodes, see: systemctl status redfleet-address redfleet-proxy", address)
 	}

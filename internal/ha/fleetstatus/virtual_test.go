@@ -12,7 +12,7 @@ func TestVirtualAddress(t *testing.T) {
 		return fleet.ProxyRecord{Alive: alive, Report: fleet.ProxyReport{State: fleet.ProxyServing, Virtual: "10.0.0.10", HoldsVirtual: holds,
 			Groups: []fleet.ProxyGroup{{Group: "main", State: fleet.RouteIdle}}}}
 	}
-	holder, spare, old, gone := proxy(true, new(true)), proxy(true, new(false)), proxy(true, nil), proxy(false, new(true))
+	holder, spare, gone := proxy(true, new(true)), proxy(true, new(false)), proxy(false, new(true))
 	stopped, ofOtherGroup := holder, holder
 	stopped.Report.State, ofOtherGroup.Report.Groups = fleet.ProxyStopped, nil
 	for _, c := range []struct {
@@ -22,7 +22,6 @@ func TestVirtualAddress(t *testing.T) {
 	}{
 		{holder, spare, true, "a has 10.0.0.10"},
 		{gone, holder, true, "b has 10.0.0.10"},
-		{spare, old, true, "not checked"},
 		{holder, holder, false, "is on several nodes: a, b"},
 		{spare, spare, false, "no running proxy"},
 		{gone, spare, false, "no running proxy"},

@@ -83,7 +83,7 @@ func (f Facts) compareCandidates(candidates []Server) func(a, b Server) int {
 		}
 		return s.Priority
 	}
-	// All agents must agree on the order, and those of 0.4.0, which publish no engine, rank by neither engine nor target.
+	// All agents must agree on the order, and those of 0.6.0 rank by neither engine nor target if a note has no engine.
 	comparable := !slices.ContainsFunc(candidates, func(s Server) bool { return s.Note.Engine == Engine{} })
 	switchover := f.inSwitchover()
 	// A switchover lets the replicas catch up first, so their offsets differ only by the age of their replies.

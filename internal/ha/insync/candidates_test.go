@@ -32,7 +32,7 @@ func TestOrderOfCandidates(t *testing.T) {
 			g.expectCandidates("n3 n2")
 			g.n2.Note.Engine, g.n3.Note.Engine = older, newer
 			g.expectCandidates("n2 n3")
-			g.n2.Note.Engine = Engine{} // an agent of 0.4.0 would not agree on that
+			g.n2.Note.Engine = Engine{} // no engine counts unless all are known
 			g.expectCandidates("n3 n2")
 		},
 		"a server that has priority 0 or is leaving goes last": func(g *group) {
@@ -63,7 +63,7 @@ func TestOrderOfCandidates(t *testing.T) {
 			g.exit(g.n1)
 			g.expectCandidates("n2 n3")
 		},
-		"an agent of 0.4.0 knows no target": func(g *group) {
+		"the target does not count if a note has no engine": func(g *group) {
 			g.stepDownFor(g.n3)
 			g.n2.Offset, g.n2.Note.Engine = 101, Engine{}
 			g.expectCandidates("n2 n3 n1")
