@@ -227,7 +227,7 @@ func TestStream(t *testing.T) {
 	s.put(keys.Report("n1"), fleet.Report{Format: fleet.Format, Node: "n1", Address: "10.0.0.11"})
 	source := s.stream()
 	if first := source.want(t, func(Snapshot) bool { return true }); !first.Whole || first.Events["01"].What != "one" || first.Nodes["n1"].Address != "10.0.0.11" || len(first.Fleet.Failed) != 1 {
-		t.Errorf("the first picture: %+v", first)
+		t.Errorf("the first snapshot: %+v", first)
 	}
 	s.report("02", "two")
 	if next := source.want(t, func(p Snapshot) bool { return p.Events != nil }); next.Whole || len(next.Events) != 1 || next.Events["02"].What != "two" || next.Nodes != nil {
@@ -248,7 +248,7 @@ func TestStream(t *testing.T) {
 	away := source.want(t, func(p Snapshot) bool { return p.Fleet.Away != "" })
 	later := s.stream().want(t, func(p Snapshot) bool { return p.Whole })
 	if later.Fleet.Away == "" || !later.Fleet.AsOf.Equal(away.Fleet.AsOf) || later.Events["02"] == nil {
-		t.Errorf("while Consul is away a new stream begins with %+v; want the picture of %s", later, away.Fleet.AsOf)
+		t.Errorf("while Consul is away a new stream begins with %+v; want the snapshot of %s", later, away.Fleet.AsOf)
 	}
 	s.stand.SetError(0)
 	s.report("03", "three")

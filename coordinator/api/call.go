@@ -55,22 +55,22 @@ const ViaHeader = "Redfleet-Via"
 // ExitHeader carries the command's exit code.
 const ExitHeader = "Redfleet-Exit"
 
-func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Command) *Problem {
-	if p := s.authorize(r, c, v, nil); p != nil { // before buffering the body
+func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, cmd Command) *Problem {
+	if p := s.authorize(r, c, cmd, nil); p != nil { // before buffering the body
 		return p
 	}
 	g, p := readParameters(w, r)
 	if p != nil {
 		return p
 	}
-	if p := s.authorize(r, c, v, &g); p != nil {
+	if p := s.authorize(r, c, cmd, &g); p != nil {
 		return p
 	}
 	followed := strings.Contains(r.Header.Get("Accept"), typeLines)
-	if _, has := v.param("output"); has && !followed && !v.TextByDefault && g.last("output") == "" {
+	if _, has := cmd.param("output"); has && !followed && !cmd.TextByDefault && g.last("output") == "" {
 		g.Values["output"] = []string{"json"}
 	}
-	if p := v.check(g); p != nil {
+	if p := cmd.check(g); p != nil {
 		return p
 	}
 	call := Call{Values: g.Values, Files: g.Files, Streamed: followed, Fleet: s.o.Fleet, Holder: c.Holder, Via: "api"}
@@ -86,64 +86,64 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Comman
 		call.Via = via
 	}
 	call.Client, _ = s.o.Client.As(c.token) // the token was already accepted
-	leave, p := s.enter(r.Context(), c, v, watches || g.isTrue("wait"))
+	leave, p := s.enter(r.Context(), c, cmd, watches || g.isTrue("wait"))
 	if p != nil {
 		return p
 	}
 	defer leave()
 	if followed {
-		s.follow(w, r, c, v, call)
+		s.follow(w, r, c, cmd, call)
 		return nil
 	}
 	output := g.last("output")
 	t := &transcript{text: output != "json"}
 	call.In, call.Out, call.Err = t, t.to(true), t.to(false)
-	return t.send(w, v.Handle(r.Context(), call), output)
+	return t.send(w, cmd.Handle(r.Context(), call), output)
 }
 
 // authorize rejects a call that Consul would deny, and names the missing role. If g is nil or the
 // command has no group parameter, the role in any group is sufficient.
-func (s *Server) authorize(r *http.Request, c caller, v Command, g *Given) *Problem {
-	_, names := v.param("group")
+func (s *Server) authorize(r *http.Request, c caller, cmd Command, g *Given) *Problem {
+	_, names := cmd.param("group")
 	var groups []string
 	if g != nil && names {
 		groups = g.Values["group"]
 	} else {
 		for group := range c.Groups {
-			if c.May(v.Command, group) {
+			if c.May(cmd.Command, group) {
 				return nil
 			}
 		}
 	}
-	if c.May(v.Command, groups...) {
+	if c.May(cmd.Command, groups...) {
 		return nil
 	}
-	where, do := "the whole fleet", fmt.Sprintf("use a token with that role: redfleet role policy %s --create FILE", v.Needs)
-	if v.OfGroup && len(groups) > 0 {
+	where, do := "the whole fleet", fmt.Sprintf("use a token with that role: redfleet role policy %s --create FILE", cmd.Needs)
+	if cmd.OfGroup && len(groups) > 0 {
 		where = "group " + strings.Join(groups, " and ")
-	} else if v.OfGroup && names && len(c.Groups) > 0 {
+	} else if cmd.OfGroup && names && len(c.Groups) > 0 {
 		do = "specify a group in which this token has the role, or " + do
 	}
-	needs, why := "the role "+string(v.Needs), " in "+where+", and this token does not have it"
-	if c.unproven != nil && v.Needs == rbac.Admin {
+	needs, why := "the role "+string(cmd.Needs), " in "+where+", and this token does not have it"
+	if c.unproven != nil && cmd.Needs == rbac.Admin {
 		needs, why = "proof of the fleet key", ", because Consul allows anonymous changes to the fleet; "+c.unproven.Error()
 		do = proofAdvice
 	}
-	if !v.Reads {
-		s.o.Log.WithFields(logrus.Fields{"who": c.Name, "accessor": c.Accessor, "from": r.RemoteAddr}).Warnf("refused %s: it needs %s", v.Name, needs)
+	if !cmd.Reads {
+		s.o.Log.WithFields(logrus.Fields{"who": c.Name, "accessor": c.Accessor, "from": r.RemoteAddr}).Warnf("refused %s: it needs %s", cmd.Name, needs)
 	}
 	status := http.StatusForbidden
 	if c.anonymous() {
 		status = http.StatusUnauthorized
 	}
-	return problemf(status, do, "%s needs %s%s", v.Name, needs, why)
+	return problemf(status, do, "%s needs %s%s", cmd.Name, needs, why)
 }
 
-func (s *Server) enter(ctx context.Context, c caller, v Command, waits bool) (func(), *Problem) {
+func (s *Server) enter(ctx context.Context, c caller, cmd Command, waits bool) (func(), *Problem) {
 	switch {
-	case !c.Fleet.Covers(v.Needs) && (v.Needs != rbac.Viewer || waits):
+	case !c.Fleet.Covers(cmd.Needs) && (cmd.Needs != rbac.Viewer || waits):
 		return s.groupCalls.enter(ctx, "group-scoped commands")
-	case v.Needs != rbac.Viewer:
+	case cmd.Needs != rbac.Viewer:
 		return s.writes.enter(ctx, "write commands")
 	case waits:
 		return s.watches.enter(ctx, "watch commands")

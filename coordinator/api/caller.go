@@ -106,8 +106,8 @@ func (s *Server) authorizedForSnapshot(ctx context.Context, c caller) bool {
 	if c.Accessor == "" {
 		return true
 	}
-	p, err := s.o.Snapshots.Now(ctx)
-	return err == nil && p.AsOf.Sub(c.resolvedAt) < 2*reauthorizeInterval
+	snap, err := s.o.Snapshots.Now(ctx)
+	return err == nil && snap.AsOf.Sub(c.resolvedAt) < 2*reauthorizeInterval
 }
 
 const (

@@ -76,9 +76,9 @@ func (c *Client) Self(ctx context.Context) (self Self, end End) {
 }
 
 // Follow runs a command remotely and streams its output. It calls ask to answer each prompt.
-func (c *Client) Follow(ctx context.Context, v Command, g Given, stdout, stderr io.Writer, ask func() (string, error)) End {
-	path, fields := v.Path(), map[string]any{}
-	if v.Method() == http.MethodGet {
+func (c *Client) Follow(ctx context.Context, cmd Command, g Given, stdout, stderr io.Writer, ask func() (string, error)) End {
+	path, fields := cmd.Path(), map[string]any{}
+	if cmd.Method() == http.MethodGet {
 		path += "?" + url.Values(g.Values).Encode()
 	}
 	for name, values := range g.Values {
@@ -89,7 +89,7 @@ func (c *Client) Follow(ctx context.Context, v Command, g Given, stdout, stderr 
 	defer cancel()
 	gone := time.AfterFunc(idleTimeout, cancel)
 	defer gone.Stop()
-	body, end := c.send(calling, v.Method(), path, fields)
+	body, end := c.send(calling, cmd.Method(), path, fields)
 	if body == nil {
 		return end
 	}

@@ -46,26 +46,26 @@ type Param struct {
 }
 
 // Path returns the command's URL path.
-func (v Command) Path() string { return "/v1/" + strings.ReplaceAll(v.Name, " ", "/") }
+func (cmd Command) Path() string { return "/v1/" + strings.ReplaceAll(cmd.Name, " ", "/") }
 
 // Method returns POST if the command makes changes or takes a file, and GET otherwise.
-func (v Command) Method() string {
-	if v.Reads && !v.takesFiles() {
+func (cmd Command) Method() string {
+	if cmd.Reads && !cmd.takesFiles() {
 		return http.MethodGet
 	}
 	return http.MethodPost
 }
 
-func (v Command) takesFiles() bool {
-	return slices.ContainsFunc(v.Params, func(p Param) bool { return p.File })
+func (cmd Command) takesFiles() bool {
+	return slices.ContainsFunc(cmd.Params, func(p Param) bool { return p.File })
 }
 
-func (v Command) param(name string) (Param, bool) {
-	i := slices.IndexFunc(v.Params, func(p Param) bool { return p.Name == name })
+func (cmd Command) param(name string) (Param, bool) {
+	i := slices.IndexFunc(cmd.Params, func(p Param) bool { return p.Name == name })
 	if i < 0 {
 		return Param{}, false
 	}
-	return v.Params[i], true
+	return cmd.Params[i], true
 }
 
 // Given holds a call's parameter values and the files that they name.
@@ -184,20 +184,20 @@ func valuesOf(raw json.RawMessage) (values []string, _ error) {
 }
 
 // check rejects parameters that the command does not declare, and arguments that follow a missing one.
-func (v Command) check(g Given) *Problem {
+func (cmd Command) check(g Given) *Problem {
 	if g.parameterBytes() > maxParameterBytes {
 		return problemf(http.StatusRequestEntityTooLarge, `send file contents in "files", or split the request`,
 			"the parameters exceed %d KiB", maxParameterBytes>>10)
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.Values)) {
-		if p, known := v.param(name); !known {
-			return v.unknown(name)
+		if p, known := cmd.param(name); !known {
+			return cmd.unknown(name)
 		} else if n := len(g.Values[name]); n > 1 && !p.List {
 			return problemf(http.StatusBadRequest, "specify it once", "%q has %d values", name, n)
 		}
 	}
 	missing := ""
-	for _, p := range v.Params {
+	for _, p := range cmd.Params {
 		if p.Arg && len(g.Values[p.Name]) == 0 {
 			missing = p.Name
 		} else if p.Arg && missing != "" {
@@ -207,14 +207,14 @@ func (v Command) check(g Given) *Problem {
 	return nil
 }
 
-func (v Command) unknown(name string) *Problem {
+func (cmd Command) unknown(name string) *Problem {
 	var names []string
-	for _, p := range v.Params {
+	for _, p := range cmd.Params {
 		names = append(names, p.Name)
 	}
 	do := "valid parameters: " + strings.Join(names, ", ")
 	if near, ok := text.Nearest(name, names); ok {
 		do = fmt.Sprintf("did you mean %q? %s", near, do)
 	}
-	return problemf(http.StatusBadRequest, do, "%s does not accept %q through the API", v.Name, name)
+	return problemf(http.StatusBadRequest, do, "%s does not accept %q through the API", cmd.Name, name)
 }

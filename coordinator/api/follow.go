@@ -72,7 +72,7 @@ func (o *outbox) take() (text []byte, ended bool) {
 }
 
 // follow runs a command interactively and streams its output.
-func (s *Server) follow(w http.ResponseWriter, r *http.Request, c caller, v Command, call Call) {
+func (s *Server) follow(w http.ResponseWriter, r *http.Request, c caller, cmd Command, call Call) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	box := &outbox{wake: make(chan struct{}, 1)}
@@ -93,7 +93,7 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request, c caller, v Comm
 	}()
 	last := Line{Exit: new(exitOther), Error: "the command ended unexpectedly"}
 	defer func() { report(last); <-sent }()
-	end := v.Handle(ctx, call)
+	end := cmd.Handle(ctx, call)
 	last = Line{Exit: &end.Exit, Error: end.Error, Do: end.Do}
 }
 

@@ -16,7 +16,7 @@ import (
 type object = map[string]any
 
 // describe generates the OpenAPI description from the commands and their output types.
-func describe(version string, verbs []Command) ([]byte, error) {
+func describe(version string, commands []Command) ([]byte, error) {
 	d := &describer{schemas: object{}}
 	events := func(id, summary, description string, data any) object {
 		return d.operation(id, summary, description, object{typeEvents: object{"schema": d.schema(data)}})
@@ -30,8 +30,8 @@ func describe(version string, verbs []Command) ([]byte, error) {
 			"parameters", []object{{"name": "id", "in": "path", "required": true, "schema": object{"type": "string"}}}),
 			"requestBody", object{"required": true, "content": d.content(Answer{})})},
 	}
-	for _, v := range verbs {
-		paths[v.Path()] = object{strings.ToLower(v.Method()): d.command(v)}
+	for _, cmd := range commands {
+		paths[cmd.Path()] = object{strings.ToLower(cmd.Method()): d.command(cmd)}
 	}
 	doc, err := json.MarshalIndent(object{
 		"openapi": "3.1.0",
@@ -65,20 +65,20 @@ func (d *describer) operation(id, summary, description string, content object) o
 	}}
 }
 
-func (d *describer) command(v Command) object {
-	if v.TextByDefault { // generated clients rely on the schema of the default response
-		v.Documents = nil
-		v.Description += "\n\nWith output=json, the response is the command's JSON document instead of text."
+func (d *describer) command(cmd Command) object {
+	if cmd.TextByDefault { // generated clients rely on the schema of the default response
+		cmd.Documents = nil
+		cmd.Description += "\n\nWith output=json, the response is the command's JSON document instead of text."
 	}
-	content := d.content(v.Documents...)
+	content := d.content(cmd.Documents...)
 	content[typeLines] = object{"schema": d.schema(Line{})}
-	needs := fmt.Sprintf("Needs the role %s in the fleet", v.Needs)
-	if v.OfGroup {
+	needs := fmt.Sprintf("Needs the role %s in the fleet", cmd.Needs)
+	if cmd.OfGroup {
 		needs += " or in the target group"
 	}
-	op := d.operation(strings.ReplaceAll(v.Name, " ", "-"), v.Summary, needs+".\n\n"+v.Description, content)
+	op := d.operation(strings.ReplaceAll(cmd.Name, " ", "-"), cmd.Summary, needs+".\n\n"+cmd.Description, content)
 	query, fields, required := []object{}, object{}, []string{}
-	for _, p := range v.Params {
+	for _, p := range cmd.Params {
 		schema := object{"type": p.Type}
 		if p.List {
 			schema = object{"type": "array", "items": schema}
@@ -89,7 +89,7 @@ func (d *describer) command(v Command) object {
 			required = append(required, p.Name)
 		}
 	}
-	if v.Method() == http.MethodGet {
+	if cmd.Method() == http.MethodGet {
 		return with(op, "parameters", query)
 	}
 	fields["files"] = object{"type": "object", "additionalProperties": object{"type": "string"}, "description": "the contents of each file that the request or its spec " +

@@ -89,8 +89,8 @@ func (s *Server) routes() map[string]route {
 		"/v1/events/stream": {http.MethodGet, s.streamEvents},
 		answersPath:         {http.MethodPost, s.answer},
 	}
-	for _, v := range s.o.Commands {
-		all[v.Path()] = route{v.Method(), func(w http.ResponseWriter, r *http.Request, c caller) *Problem { return s.call(w, r, c, v) }}
+	for _, cmd := range s.o.Commands {
+		all[cmd.Path()] = route{cmd.Method(), func(w http.ResponseWriter, r *http.Request, c caller) *Problem { return s.call(w, r, c, cmd) }}
 	}
 	return all
 }
@@ -178,9 +178,9 @@ type Self struct {
 func (s *Server) self(w http.ResponseWriter, _ *http.Request, c caller) *Problem {
 	may := func(groups ...string) []string {
 		names := []string{}
-		for _, v := range s.o.Commands {
-			if c.May(v.Command, groups...) {
-				names = append(names, v.Name)
+		for _, cmd := range s.o.Commands {
+			if c.May(cmd.Command, groups...) {
+				names = append(names, cmd.Name)
 			}
 		}
 		return names

@@ -70,42 +70,42 @@ type Node struct {
 }
 
 // fleetSnapshot returns the snapshot for a caller with fleet-wide access.
-func fleetSnapshot(name string, p *snapshot.Snapshot) Snapshot {
-	d := emptySnapshot(p)
-	if p.AsOf.IsZero() {
+func fleetSnapshot(name string, snap *snapshot.Snapshot) Snapshot {
+	d := emptySnapshot(snap)
+	if snap.AsOf.IsZero() {
 		return d
 	}
-	if h := p.Consul; h != nil && p.Away == "" {
+	if h := snap.Consul; h != nil && snap.Away == "" {
 		d.Fleet.ConsulSummary, d.Fleet.ConsulWarnings = fleetstatus.ConsulSummary(*h), fleetstatus.ConsulWarnings(h)
 	}
-	d.Fleet.Halted = fleetstatus.WhyHalted(p.State)
-	d.Fleet.Failed = append(d.Fleet.Failed, fleetstatus.New(p.State, nil).WithBinaries(p.State).Failed()...)
-	d.add(name, p.State, p.Groups, p.ReportChanged)
+	d.Fleet.Halted = fleetstatus.WhyHalted(snap.State)
+	d.Fleet.Failed = append(d.Fleet.Failed, fleetstatus.New(snap.State, nil).WithBinaries(snap.State).Failed()...)
+	d.add(name, snap.State, snap.Groups, snap.ReportChanged)
 	for node, n := range d.Nodes {
-		n.Spare = p.State.IsSpare(node)
+		n.Spare = snap.State.IsSpare(node)
 	}
-	for _, r := range spare.Status(p.State, "") {
+	for _, r := range spare.Status(snap.State, "") {
 		if n := d.Nodes[r.Node]; n != nil {
 			n.Replacement = &r
 		}
 	}
-	for id, e := range p.Events {
+	for id, e := range snap.Events {
 		d.Events[id] = &e
 	}
 	return d
 }
 
 // groupsSnapshot returns a snapshot limited to what the groups' key prefixes in Consul expose.
-func groupsSnapshot(name string, p *snapshot.Snapshot, groups []string) Snapshot {
-	d, parts := emptySnapshot(p), p.State.Parts()
+func groupsSnapshot(name string, snap *snapshot.Snapshot, groups []string) Snapshot {
+	d, parts := emptySnapshot(snap), snap.State.Parts()
 	known := parts.Groups()
 	for _, group := range groups {
 		if !slices.Contains(known, group) {
 			continue
 		}
-		state := parts.GroupView(fleet.KeysOf(name), group, "").State(p.State.Now)
-		d.add(name, state, assess.Fleet(state), p.ReportChanged)
-		for id, e := range p.Events {
+		state := parts.GroupView(fleet.KeysOf(name), group, "").State(snap.State.Now)
+		d.add(name, state, assess.Fleet(state), snap.ReportChanged)
+		for id, e := range snap.Events {
 			if visible, ok := e.VisibleTo(group); ok {
 				d.Events[id] = &visible
 			}
@@ -114,36 +114,36 @@ func groupsSnapshot(name string, p *snapshot.Snapshot, groups []string) Snapshot
 	return d
 }
 
-func emptySnapshot(p *snapshot.Snapshot) Snapshot {
-	return Snapshot{Fleet: Fleet{Leader: p.State.Leader, Coordinators: p.Coordinators, Failed: []fleet.Check{},
-		AsOf: p.AsOf, Away: p.Away},
+func emptySnapshot(snap *snapshot.Snapshot) Snapshot {
+	return Snapshot{Fleet: Fleet{Leader: snap.State.Leader, Coordinators: snap.Coordinators, Failed: []fleet.Check{},
+		AsOf: snap.AsOf, Away: snap.Away},
 		Groups: map[string]*Group{}, Nodes: map[string]*Node{}, Operations: map[string]*operation.Entry{}, Events: map[string]*fleet.Event{}}
 }
 
-func (p Snapshot) add(name string, state fleet.State, groups []fleet.Assessment, message map[string]time.Time) {
+func (s Snapshot) add(name string, state fleet.State, groups []fleet.Assessment, reportedAt map[string]time.Time) {
 	status := fleetstatus.NewStatus(name, fleetstatus.WithBackups(groups)).WithFleet(state)
 	for _, a := range status.Groups {
-		p.Groups[a.Name] = &Group{Assessment: a, Failed: append([]fleet.Check{}, fleetstatus.Verdict{Checks: a.Checks}.Failed()...)}
+		s.Groups[a.Name] = &Group{Assessment: a, Failed: append([]fleet.Check{}, fleetstatus.Verdict{Checks: a.Checks}.Failed()...)}
 	}
 	for _, r := range status.Interrupted {
-		p.Groups[r.Into].Interrupted = &r
+		s.Groups[r.Into].Interrupted = &r
 	}
 	for i := 0; state.Spec != nil && i < len(state.Spec.Spec.Groups); i++ {
-		if spec := &state.Spec.Spec.Groups[i]; p.Groups[spec.Name] != nil {
-			p.Groups[spec.Name].Spec, p.Groups[spec.Name].CannotRestart = spec, specdiff.CannotRestart(state, *spec)
+		if spec := &state.Spec.Spec.Groups[i]; s.Groups[spec.Name] != nil {
+			s.Groups[spec.Name].Spec, s.Groups[spec.Name].CannotRestart = spec, specdiff.CannotRestart(state, *spec)
 		}
 	}
 	for _, n := range fleetstatus.NewNodes(name, state).Nodes {
-		if before := p.Nodes[n.Name]; before != nil {
+		if before := s.Nodes[n.Name]; before != nil {
 			n.Instances = append(before.Instances, n.Instances...)
 		}
-		p.Nodes[n.Name] = &Node{Node: n, SaidAt: message[n.Name]}
+		s.Nodes[n.Name] = &Node{Node: n, SaidAt: reportedAt[n.Name]}
 	}
 	for _, o := range kinds.All().List(name, state, true).Operations {
-		if before := p.Operations[o.ID]; before != nil {
+		if before := s.Operations[o.ID]; before != nil {
 			o.Groups = append(before.Groups, o.Groups...)
 		}
-		p.Operations[o.ID] = &o
+		s.Operations[o.ID] = &o
 	}
 }
 
@@ -242,10 +242,10 @@ func scope(h rbac.Holder) string {
 	return strings.Join(slices.Sorted(maps.Keys(h.Groups)), ",")
 }
 
-func (s *snapshotCache) get(p *snapshot.Snapshot, scope string) *encodedSnapshot {
+func (s *snapshotCache) get(snap *snapshot.Snapshot, scope string) *encodedSnapshot {
 	s.mu.Lock()
-	if s.of == nil || p.Number > s.of.Number {
-		s.of, s.by = p, map[string]func() *encodedSnapshot{}
+	if s.of == nil || snap.Number > s.of.Number {
+		s.of, s.by = snap, map[string]func() *encodedSnapshot{}
 	}
 	if s.by[scope] == nil {
 		s.created++
@@ -257,12 +257,12 @@ func (s *snapshotCache) get(p *snapshot.Snapshot, scope string) *encodedSnapshot
 	return get()
 }
 
-func (s *snapshotCache) encode(p *snapshot.Snapshot, scope string, number uint64) *encodedSnapshot {
+func (s *snapshotCache) encode(snap *snapshot.Snapshot, scope string, number uint64) *encodedSnapshot {
 	var d Snapshot
 	if scope == "" {
-		d = fleetSnapshot(s.fleet, p)
+		d = fleetSnapshot(s.fleet, snap)
 	} else {
-		d = groupsSnapshot(s.fleet, p, strings.Split(scope, ","))
+		d = groupsSnapshot(s.fleet, snap, strings.Split(scope, ","))
 	}
 	d.Fleet.Name, d.Fleet.Coordinator = s.fleet, s.coordinator
 	return &encodedSnapshot{number: number, fleet: d.Fleet, changes: map[uint64][]byte{},

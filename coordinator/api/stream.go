@@ -60,14 +60,14 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, c caller, send f
 	defer leave()
 	w.Header().Set("Content-Type", typeEvents)
 	w.Header().Set("X-Accel-Buffering", "no")
-	var p *snapshot.Snapshot
+	var snap *snapshot.Snapshot
 	var before *encodedSnapshot
 	for asked := time.Now(); ; {
-		if p = s.next(r.Context(), p); r.Context().Err() != nil {
+		if snap = s.next(r.Context(), snap); r.Context().Err() != nil {
 			return nil
 		}
 		// Skip reauthorization during a Consul outage: the snapshot does not change.
-		if time.Since(asked) >= reauthorizeInterval && p.Away == "" {
+		if time.Since(asked) >= reauthorizeInterval && snap.Away == "" {
 			now, problem := s.caller(r)
 			if problem != nil {
 				_ = write(w, slices.Concat([]byte("event: error\ndata: "), mustJSON(problem), []byte("\n\n")))
@@ -78,7 +78,7 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, c caller, send f
 			}
 			c, asked = now, time.Now()
 		}
-		now := s.snapshots.get(p, scope(c.Holder))
+		now := s.snapshots.get(snap, scope(c.Holder))
 		extendWriteDeadline(w)
 		if send(now, before) != nil {
 			return nil
@@ -94,8 +94,8 @@ func (s *Server) next(ctx context.Context, last *snapshot.Snapshot) *snapshot.Sn
 		ctx, cancel = context.WithTimeout(ctx, streamKeepalive)
 		defer cancel()
 	}
-	if p, err := s.o.Snapshots.Next(ctx, last); err == nil {
-		return p
+	if snap, err := s.o.Snapshots.Next(ctx, last); err == nil {
+		return snap
 	}
 	return last
 }

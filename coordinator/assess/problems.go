@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
-// ProblemKind classifies a trouble. Its alert is named "Redfleet" + Kind.
+// ProblemKind classifies a problem. Its alert is named "Redfleet" + Kind.
 type ProblemKind string
 
 // The kinds are documented in docs/reference/alerts.md.
@@ -52,7 +52,7 @@ type Problem struct {
 	ByHand bool
 }
 
-// Problems returns a fleet's troubles. groups are the assessments of state, including proxies.
+// Problems returns a fleet's problems. groups are the assessments of state, including proxies.
 func Problems(state fleet.State, groups []fleet.Assessment) (out []Problem) {
 	if state.Leader != nil && *state.Leader == "" {
 		out = append(out, Problem{Kind: NoLeader})
@@ -106,7 +106,7 @@ func ofGroup(state fleet.State, parts fleet.Parts, a fleet.Assessment, open []fl
 	return append(out, g.proxies()...)
 }
 
-// backups returns backup troubles. Other troubles never hide them, since backups matter most then.
+// backups returns backup problems. Other problems never hide them, since backups matter most then.
 func backups(a fleet.Assessment) []Problem {
 	switch b := a.Backup; {
 	case b == nil || b.Every == 0:
@@ -127,12 +127,12 @@ func first(finders ...func() []Problem) []Problem {
 	return nil
 }
 
-// halted returns a trouble for each group that a halted operation was working on, or else for all
+// halted returns a problem for each group that a halted operation was working on, or else for all
 // its groups.
 func halted(state fleet.State, open []fleet.Operation, found []Problem) (out []Problem) {
 	for _, op := range open {
-		needsRepair := func(t Problem) bool {
-			return (t.Kind == SlotsUnserved || t.Kind == SlotsOpen) && slices.Contains(op.Groups, t.Group)
+		needsRepair := func(p Problem) bool {
+			return (p.Kind == SlotsUnserved || p.Kind == SlotsOpen) && slices.Contains(op.Groups, p.Group)
 		}
 		if !op.Halted || op.Kind == fleet.OperationRepair && slices.ContainsFunc(found, needsRepair) {
 			continue

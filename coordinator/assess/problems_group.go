@@ -71,7 +71,7 @@ func (g *group) unserved() []Problem {
 	return nil
 }
 
-// quorumLost returns a trouble per missing sentinel, except those being added.
+// quorumLost returns a problem per missing sentinel, except those being added.
 func (g *group) quorumLost() (out []Problem) {
 	if g.a.Quorum == nil || g.a.Quorum.OK {
 		return nil
@@ -89,7 +89,7 @@ func (g *group) isJoining(i *health.Instance) bool {
 	return g.work.open && health.IsOnline(g.state, i.Node) && (i.Report == nil || i.Report.State == fleet.Absent || i.Report.State == fleet.Prepared)
 }
 
-// storage returns persistence and memory troubles, which nothing else explains.
+// storage returns persistence and memory problems, which nothing else explains.
 func (g *group) storage() (out []Problem) {
 	for _, i := range g.reportingServers() {
 		switch r := i.Report.Redis; {
@@ -114,7 +114,7 @@ func (g *group) writesRefused() (out []Problem) {
 	return out
 }
 
-// members returns a trouble per offline node, and per unhealthy instance on other nodes.
+// members returns a problem per offline node, and per unhealthy instance on other nodes.
 func (g *group) members() (out []Problem) {
 	for _, i := range slices.Concat(g.now.Servers, g.now.Sentinels) {
 		gone := Problem{Kind: NodeGone, Group: g.a.Name, Node: i.Node}
@@ -124,7 +124,7 @@ func (g *group) members() (out []Problem) {
 			out = append(out, gone)
 		case slices.Contains(g.work.restarted, i.Node), g.isJoining(i):
 		default:
-			if kind := g.troubleOf(i); kind != "" {
+			if kind := g.problemOf(i); kind != "" {
 				out = append(out, g.at(kind, i))
 			}
 		}
@@ -132,7 +132,7 @@ func (g *group) members() (out []Problem) {
 	return out
 }
 
-func (g *group) troubleOf(i *health.Instance) ProblemKind {
+func (g *group) problemOf(i *health.Instance) ProblemKind {
 	if n := slices.Index(g.now.Sentinels, i); n >= 0 {
 		if !i.Up || !g.a.Sentinels[n].OK && !g.work.busy {
 			return SentinelDown
@@ -188,7 +188,7 @@ func (g *group) expectedDegraded() bool {
 	return g.work.open || len(g.work.away) > 0 || slices.ContainsFunc(g.now.Servers, isLoading)
 }
 
-// colocatedMasters returns a trouble per node with half of a cluster's masters.
+// colocatedMasters returns a problem per node with half of a cluster's masters.
 func (g *group) colocatedMasters() (out []Problem) {
 	if g.expectedDegraded() || !g.fails(cluster.CheckMasters) {
 		return nil
@@ -199,8 +199,8 @@ func (g *group) colocatedMasters() (out []Problem) {
 	return out
 }
 
-// zonesAtRisk returns a trouble if a cluster would not survive the loss of a zone, although its layout could. A node with
-// half of the masters has its own trouble.
+// zonesAtRisk returns a problem if a cluster would not survive the loss of a zone, although its layout could. A node with
+// half of the masters has its own problem.
 func (g *group) zonesAtRisk() []Problem {
 	if g.expectedDegraded() || g.fails(cluster.CheckMasters) || len(cluster.ZonesAtRisk(g.now)) == 0 {
 		return nil

@@ -191,7 +191,7 @@ func TestWhatPlansExplain(t *testing.T) {
 	})
 }
 
-func TestTroublesOfZones(t *testing.T) {
+func TestProblemsOfZones(t *testing.T) {
 	zones := func(names string) edit {
 		return func(state fleet.State) {
 			for i, zone := range names {
@@ -211,7 +211,7 @@ func TestTroublesOfZones(t *testing.T) {
 	})
 }
 
-func TestTroublesOfACluster(t *testing.T) {
+func TestProblemsOfACluster(t *testing.T) {
 	open := func(state fleet.State) { at.ClusterReport(state, at.Master(state, 1)).Open = fleet.AllSlots() }
 	moved := func(state fleet.State) { at.MoveMaster(state, at.ShardMember(state, 1, 1)) }
 	crossed := func() fleet.State { return at.HealthyCluster(3, 3, 1) }

@@ -42,11 +42,11 @@ func TestVerdictsOnSites(t *testing.T) {
 		state := assesstest.AtSite(fleet.Site{Epoch: 2, State: tc.state})
 		tc.edit(state)
 		a := assess.Group(state, "main")
-		var troubles []assess.ProblemKind
+		var problems []assess.ProblemKind
 		for _, found := range assess.Problems(state, []fleet.Assessment{a}) {
-			troubles = append(troubles, found.Kind)
+			problems = append(problems, found.Kind)
 		}
-		got := fmt.Sprintf("%s %s %d %s %d: %s", a.State, troubles, a.Site.Reached, a.Site.Link, a.Site.LagBytes, a.Reason)
+		got := fmt.Sprintf("%s %s %d %s %d: %s", a.State, problems, a.Site.Reached, a.Site.Link, a.Site.LagBytes, a.Reason)
 		if !strings.Contains(got, tc.want) || assess.Verified(a) != strings.Contains(tc.want, "[]") || a.Topology != fleet.Sentinel {
 			t.Errorf("%s: %s\nwant %s\n%+v", name, got, tc.want, a.Checks)
 		}

@@ -19,8 +19,8 @@ func HasModules(state fleet.State, group string) bool {
 }
 
 // ForeignKeys describes each master that has keys in slots that it does not own. It changes nothing.
-func (k *Runner) ForeignKeys(ctx context.Context) (found []string, _ error) {
-	m := k.newMigration(fleet.ClusterOperation{})
+func (r *Runner) ForeignKeys(ctx context.Context) (found []string, _ error) {
+	m := r.newMigration(fleet.ClusterOperation{})
 	defer m.close()
 	masters, err := m.refreshViews(ctx)
 	if err != nil {

@@ -61,10 +61,10 @@ type migration struct {
 	failures int
 }
 
-func (k *Runner) newMigration(o fleet.ClusterOperation) *migration {
-	m := &migration{Runner: k, request: o, movers: map[string]redis.Mover{}, ways: map[string]redis.AtomicMigration{}, began: time.Now()}
-	for _, member := range k.Layout.Members() {
-		m.movers[member.ID] = k.Network.Mover(member.Addr(), k.Password.Reveal())
+func (r *Runner) newMigration(o fleet.ClusterOperation) *migration {
+	m := &migration{Runner: r, request: o, movers: map[string]redis.Mover{}, ways: map[string]redis.AtomicMigration{}, began: time.Now()}
+	for _, member := range r.Layout.Members() {
+		m.movers[member.ID] = r.Network.Mover(member.Addr(), r.Password.Reveal())
 	}
 	return m
 }
@@ -76,8 +76,8 @@ func (m *migration) close() {
 }
 
 // move runs TaskMove.
-func (k *Runner) move(ctx context.Context, o fleet.ClusterOperation) (fleet.SlotProgress, error) {
-	m := k.newMigration(o)
+func (r *Runner) move(ctx context.Context, o fleet.ClusterOperation) (fleet.SlotProgress, error) {
+	m := r.newMigration(o)
 	defer m.close()
 	m.tally.Slots = o.Progress.Slots
 	for _, move := range o.Moves {
@@ -164,10 +164,10 @@ func (m *migration) countKeys(ctx context.Context, left []slotmove.Work) error {
 
 // MoveKeys migrates slots between two masters, resuming from any interrupted state. If both have a
 // key, the source's copy wins only while the source claims the slot.
-func (k *Runner) MoveKeys(ctx context.Context, slots fleet.Slots, fromID, toID string) error {
-	m := k.newMigration(fleet.ClusterOperation{})
+func (r *Runner) MoveKeys(ctx context.Context, slots fleet.Slots, fromID, toID string) error {
+	m := r.newMigration(fleet.ClusterOperation{})
 	defer m.close()
-	m.views = k.Views(ctx)
+	m.views = r.Views(ctx)
 	for _, id := range []string{fromID, toID} {
 		if _, answers := m.views[id]; !answers {
 			return fmt.Errorf("slots %s cannot move now: %s is not responding", slots.Brief(), m.name(id))
@@ -180,13 +180,13 @@ func (k *Runner) MoveKeys(ctx context.Context, slots fleet.Slots, fromID, toID s
 }
 
 // verifyEmpty runs TaskProveEmpty.
-func (k *Runner) verifyEmpty(ctx context.Context) error {
-	views := k.Views(ctx)
-	masters, err := slotmove.FindMasters(k.Layout, views, nil)
+func (r *Runner) verifyEmpty(ctx context.Context) error {
+	views := r.Views(ctx)
+	masters, err := slotmove.FindMasters(r.Layout, views, nil)
 	if err != nil {
 		return err
 	}
-	for _, s := range k.Layout.Shards {
+	for _, s := range r.Layout.Shards {
 		if !s.Leaves {
 			continue
 		}
@@ -202,7 +202,7 @@ func (k *Runner) verifyEmpty(ctx context.Context) error {
 			return fmt.Errorf("cannot verify that shard %d is empty because it has no reachable master: bring the master back online", s.Number)
 		}
 		for _, member := range members {
-			in, err := k.servers[member.ID].Observe(ctx)
+			in, err := r.servers[member.ID].Observe(ctx)
 			if err != nil {
 				return err
 			}

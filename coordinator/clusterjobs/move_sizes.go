@@ -22,11 +22,11 @@ const (
 // Preflight checks planned moves against the live servers, and changes nothing. It returns an error that wraps
 // slotmove.ErrCannot if a key is too large, a target lacks the memory, or the data of a module would be split. It measures
 // keys for about the given time, and returns how many it did not get to.
-func (k *Runner) Preflight(ctx context.Context, o fleet.ClusterOperation, within time.Duration) (unmeasured int64, err error) {
-	m := k.newMigration(o)
+func (r *Runner) Preflight(ctx context.Context, o fleet.ClusterOperation, within time.Duration) (unmeasured int64, err error) {
+	m := r.newMigration(o)
 	defer m.close()
-	m.views = k.Views(ctx)
-	masters, err := slotmove.FindMasters(k.Layout, m.views, nil)
+	m.views = r.Views(ctx)
+	masters, err := slotmove.FindMasters(r.Layout, m.views, nil)
 	if err != nil {
 		return 0, err
 	}

@@ -21,20 +21,20 @@ const LabelProxies effect.Label = "cluster.hold-proxies"
 // withSlotsHeld runs a change that gives slots to the instance owner. The proxies hold publishers from before the
 // change until all of them have moved their subscribers, so no message is lost. The change does not depend on that:
 // if a proxy does not respond in time, only messages from or for its clients can be lost.
-func (k *Runner) withSlotsHeld(ctx context.Context, views map[string]nodesconf.View, slots fleet.Slots, owner string,
+func (r *Runner) withSlotsHeld(ctx context.Context, views map[string]nodesconf.View, slots fleet.Slots, owner string,
 	change func() error,
 ) error {
-	registered := k.countProxies(ctx, slices.Sorted(maps.Keys(views))) // a proxy leaves an instance that does not answer
+	registered := r.countProxies(ctx, slices.Sorted(maps.Keys(views))) // a proxy leaves an instance that does not answer
 	live, proxies := slices.Sorted(maps.Keys(registered)), sum(registered)
 	if proxies == 0 {
 		return change()
 	}
-	holdFor := 3 * k.ProxyTimeout // ends the hold if the coordinator dies
+	holdFor := 3 * r.ProxyTimeout // ends the hold if the coordinator dies
 	announce := func(step redis.HoldStep) (sent bool) {
 		// A lost leadership must not leave commands waiting.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), k.ProxyTimeout)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.ProxyTimeout)
 		defer cancel()
-		_ = k.Effects.Do(ctx, LabelProxies, func(ctx context.Context) error {
+		_ = r.Effects.Do(ctx, LabelProxies, func(ctx context.Context) error {
 			sent = true // a notice may arrive even if its PUBLISH fails
 			// The cluster bus drops a message if a link is down, so each instance with a proxy gets the notice directly too.
 			at := time.Now()
@@ -42,44 +42,44 @@ func (k *Runner) withSlotsHeld(ctx context.Context, views map[string]nodesconf.V
 			defer direct.Wait()
 			for _, id := range live {
 				if registered[id] > 0 {
-					direct.Go(func() { _ = k.servers[id].HoldSlots(ctx, step, slots, at, holdFor) }) // it may have paused PUBLISH
+					direct.Go(func() { _ = r.servers[id].HoldSlots(ctx, step, slots, at, holdFor) }) // it may have paused PUBLISH
 				}
 			}
-			return k.servers[owner].HoldSlots(ctx, step, slots, at, holdFor)
+			return r.servers[owner].HoldSlots(ctx, step, slots, at, holdFor)
 		})
 		return sent
 	}
 	defer announce(redis.HoldEnd)
 	if announce(redis.HoldBegin) {
-		paused := pollUntil(ctx, k.ProxyTimeout, func() bool {
-			counts := k.countProxies(ctx, live)
+		paused := pollUntil(ctx, r.ProxyTimeout, func() bool {
+			counts := r.countProxies(ctx, live)
 			return len(counts) == len(live) && sum(counts) == 0
 		})
 		if paused {
-			k.flushBus(ctx, views, live, slots, owner)
+			r.flushBus(ctx, views, live, slots, owner)
 		}
 	}
 	if err := change(); err != nil {
 		return err
 	}
 	// A proxy reads the slot map from any instance.
-	pollUntil(ctx, k.ProxyTimeout, func() bool { return k.countAgreeing(ctx, live, slots, owner) == len(live) })
+	pollUntil(ctx, r.ProxyTimeout, func() bool { return r.countAgreeing(ctx, live, slots, owner) == len(live) })
 	if announce(redis.HoldResubscribe) {
-		pollUntil(ctx, 2*k.ProxyTimeout, func() bool { return sum(k.countProxies(ctx, live)) >= proxies })
+		pollUntil(ctx, 2*r.ProxyTimeout, func() bool { return sum(r.countProxies(ctx, live)) >= proxies })
 	}
 	return nil
 }
 
 // flushBus waits until the old and the new owner of the slots have received every published message. One that arrived
 // after a subscriber's move would be lost at the old owner, and delivered a second time at the new one.
-func (k *Runner) flushBus(ctx context.Context, views map[string]nodesconf.View, live []string, slots fleet.Slots, owner string) {
-	ctx, cancel := context.WithTimeout(ctx, k.ProxyTimeout)
+func (r *Runner) flushBus(ctx context.Context, views map[string]nodesconf.View, live []string, slots fleet.Slots, owner string) {
+	ctx, cancel := context.WithTimeout(ctx, r.ProxyTimeout)
 	defer cancel()
 	var masters []*redis.Server
 	receivers := []string{owner}
 	for _, id := range live {
 		if owned := views[id].Self().Slots; len(owned) > 0 {
-			masters = append(masters, k.servers[id])
+			masters = append(masters, r.servers[id])
 			if id != owner && !slices.Equal(slots.Without(owned), slots) {
 				receivers = append(receivers, id)
 			}
@@ -88,18 +88,18 @@ func (k *Runner) flushBus(ctx context.Context, views map[string]nodesconf.View, 
 	var flushing sync.WaitGroup
 	defer flushing.Wait()
 	for _, id := range receivers {
-		flushing.Go(func() { _ = k.Network.AwaitBus(ctx, k.servers[id].Addr(), k.Password.Reveal(), masters) })
+		flushing.Go(func() { _ = r.Network.AwaitBus(ctx, r.servers[id].Addr(), r.Password.Reveal(), masters) })
 	}
 }
 
 // countProxies returns how many proxies are registered and not holding commands, for each instance that answers.
-func (k *Runner) countProxies(ctx context.Context, ids []string) map[string]int {
-	return k.countEach(ctx, ids, func(ctx context.Context, s *redis.Server) (int, error) { return s.Proxies(ctx) })
+func (r *Runner) countProxies(ctx context.Context, ids []string) map[string]int {
+	return r.countEach(ctx, ids, func(ctx context.Context, s *redis.Server) (int, error) { return s.Proxies(ctx) })
 }
 
 // countAgreeing returns how many of the instances know that the slots belong to owner.
-func (k *Runner) countAgreeing(ctx context.Context, ids []string, slots fleet.Slots, owner string) int {
-	return sum(k.countEach(ctx, ids, func(ctx context.Context, s *redis.Server) (int, error) {
+func (r *Runner) countAgreeing(ctx context.Context, ids []string, slots fleet.Slots, owner string) int {
+	return sum(r.countEach(ctx, ids, func(ctx context.Context, s *redis.Server) (int, error) {
 		if v, _, err := s.Cluster(ctx); err != nil || len(slots.Without(slotmove.Owned(v, owner))) > 0 {
 			return 0, err
 		}
@@ -108,15 +108,15 @@ func (k *Runner) countAgreeing(ctx context.Context, ids []string, slots fleet.Sl
 }
 
 // countEach queries the instances concurrently, and omits those that fail.
-func (k *Runner) countEach(ctx context.Context, ids []string, count func(context.Context, *redis.Server) (int, error)) map[string]int {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(k.Network.Timeout, redis.DefaultTimeout))
+func (r *Runner) countEach(ctx context.Context, ids []string, count func(context.Context, *redis.Server) (int, error)) map[string]int {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Network.Timeout, redis.DefaultTimeout))
 	defer cancel()
 	counts := map[string]int{}
 	var mu sync.Mutex
 	var queries sync.WaitGroup
 	for _, id := range ids {
 		queries.Go(func() {
-			if n, err := count(ctx, k.servers[id]); err == nil {
+			if n, err := count(ctx, r.servers[id]); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				counts[id] = n

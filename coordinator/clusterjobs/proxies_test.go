@@ -107,8 +107,8 @@ func startProxy(t *testing.T, servers []proxytest.Server, dialer redis.Dialer) (
 	return r.Writes
 }
 
-// openKeeper returns a keeper whose timeouts outlast a stall of the host. Each argument has one server per shard.
-func openKeeper(t *testing.T, members ...[]proxytest.Server) *Runner {
+// openRunner returns a Runner whose timeouts outlast a stall of the host. Each argument has one server per shard.
+func openRunner(t *testing.T, members ...[]proxytest.Server) *Runner {
 	t.Helper()
 	layout := &fleet.Layout{}
 	layout.Cluster.NodeTimeout = fleet.Duration(waittest.Limit)
@@ -123,9 +123,9 @@ func openKeeper(t *testing.T, members ...[]proxytest.Server) *Runner {
 	}
 	password, err := secret.NewPassword(proxytest.Password)
 	errtest.Must(t, err)
-	k := Open(Options{Layout: layout, Password: password, Network: redis.Network{Timeout: waittest.Limit}, ProxyTimeout: waittest.Limit / 4})
-	t.Cleanup(k.Close)
-	return k
+	r := Open(Options{Layout: layout, Password: password, Network: redis.Network{Timeout: waittest.Limit}, ProxyTimeout: waittest.Limit / 4})
+	t.Cleanup(r.Close)
+	return r
 }
 
 // feed is one way of publishing numbered messages. publish and message have a %d for the number. reply is
@@ -181,7 +181,7 @@ func testPlannedChangesKeepMessages(t *testing.T) {
 	delayBus(t, servers, "news")
 	var toPublishers, toSubscribers slowDialer
 	publishing, subscribing := startProxy(t, servers, &toPublishers), startProxy(t, servers, &toSubscribers)
-	k := openKeeper(t, masters, replicas)
+	r := openRunner(t, masters, replicas)
 	waittest.For(t, waittest.Limit, "both proxies are registered", func() bool {
 		n := int64(0)
 		for _, s := range servers {
@@ -222,7 +222,7 @@ func testPlannedChangesKeepMessages(t *testing.T) {
 		running.Go(func() { f.run(t, c, &stop) })
 	}
 
-	changeMasters(t, k, &toPublishers, &toSubscribers, func() {
+	changeMasters(t, r, &toPublishers, &toSubscribers, func() {
 		for _, f := range feeds {
 			before := f.sent.Load()
 			waittest.For(t, waittest.Limit, "messages are published", func() bool { return f.sent.Load() > before+3 || t.Failed() })
@@ -240,10 +240,10 @@ func testPlannedChangesKeepMessages(t *testing.T) {
 
 // changeMasters switches each shard over, moves the slot of a sharded channel, and moves slot 0 back and forth. During
 // some of these changes, one of the proxies is slow.
-func changeMasters(t *testing.T, k *Runner, publishing, subscribing *slowDialer, between func()) {
+func changeMasters(t *testing.T, r *Runner, publishing, subscribing *slowDialer, between func()) {
 	t.Helper()
 	failover := func(shard int) operation.Job {
-		return operation.Job{Task: operation.TaskFailover, To: k.Layout.Shards[shard-1].Members[1].ID}
+		return operation.Job{Task: operation.TaskFailover, To: r.Layout.Shards[shard-1].Members[1].ID}
 	}
 	move := func(first, from, to int) operation.Job {
 		moves := []fleet.SlotMove{{Slots: fleet.Slots{{First: first, Last: first + 10}}, From: from, To: to}}
@@ -267,7 +267,7 @@ func changeMasters(t *testing.T, k *Runner, publishing, subscribing *slowDialer,
 			time.AfterFunc(1200*time.Millisecond, func() { close(done) })
 		}
 		waittest.For(t, waittest.Limit, "the change is complete", func() bool {
-			result, err := k.Do(t.Context(), change.job)
+			result, err := r.Do(t.Context(), change.job)
 			progress, _ := result.(fleet.SlotProgress)
 			// A move that has used up its time leaves the rest to the next job.
 			if err != nil || progress.Slots != progress.Of && progress.Took.Std() < moveDuration {

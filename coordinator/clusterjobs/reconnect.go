@@ -21,28 +21,28 @@ const reconnectTimeout = 10 * time.Second
 
 // reconnect runs TaskReconnect. An instance closes its links to a peer when it learns that the peer announces other
 // ports. It learns that from the next PING, which gossip can postpone for many seconds, or from a handshake.
-func (k *Runner) reconnect(ctx context.Context) error {
-	ids := slices.Sorted(maps.Keys(k.Views(ctx)))
+func (r *Runner) reconnect(ctx context.Context) error {
+	ids := slices.Sorted(maps.Keys(r.Views(ctx)))
 	for _, id := range ids {
-		if err := k.meet(ctx, id, ids); err != nil {
+		if err := r.meet(ctx, id, ids); err != nil {
 			return err
 		}
 	}
 	var why string
-	if !pollUntil(ctx, reconnectTimeout, func() bool { why = k.linkDown(ctx, ids); return why == "" }) {
+	if !pollUntil(ctx, reconnectTimeout, func() bool { why = r.linkDown(ctx, ids); return why == "" }) {
 		return errors.New(why)
 	}
 	return nil
 }
 
 // meet starts a handshake from one instance to each of its peers, which also sends them its role and slots.
-func (k *Runner) meet(ctx context.Context, id string, peers []string) error {
-	return k.Effects.Do(ctx, LabelMeet, func(ctx context.Context) error {
-		for _, member := range k.Layout.Members() {
+func (r *Runner) meet(ctx context.Context, id string, peers []string) error {
+	return r.Effects.Do(ctx, LabelMeet, func(ctx context.Context) error {
+		for _, member := range r.Layout.Members() {
 			if member.ID == id || !slices.Contains(peers, member.ID) {
 				continue
 			}
-			if err := k.servers[id].Meet(ctx, member.Addr()); err != nil {
+			if err := r.servers[id].Meet(ctx, member.Addr()); err != nil {
 				return err
 			}
 		}
@@ -51,10 +51,10 @@ func (k *Runner) meet(ctx context.Context, id string, peers []string) error {
 }
 
 // linkDown names a bus or replication link between the instances that is not established; empty if all are.
-func (k *Runner) linkDown(ctx context.Context, ids []string) string {
-	views := k.Views(ctx)
+func (r *Runner) linkDown(ctx context.Context, ids []string) string {
+	views := r.Views(ctx)
 	for _, id := range ids {
-		member, _, _ := k.Layout.Member(id)
+		member, _, _ := r.Layout.Member(id)
 		v, answers := views[id]
 		if !answers {
 			return member.Name() + " is not responding"
@@ -64,7 +64,7 @@ func (k *Runner) linkDown(ctx context.Context, ids []string) string {
 			return fmt.Sprintf("%s has no bus link to %s", member.Name(), v.Nodes[at].Addr)
 		}
 	}
-	unlinked := len(ids) - sum(k.countEach(ctx, ids, func(ctx context.Context, s *redis.Server) (int, error) {
+	unlinked := len(ids) - sum(r.countEach(ctx, ids, func(ctx context.Context, s *redis.Server) (int, error) {
 		if in, err := s.Observe(ctx); err != nil || in.Master.Port != 0 && !in.LinkUp {
 			return 0, err
 		}

@@ -32,10 +32,10 @@ const (
 )
 
 // repair runs TaskRepair. Findings that persist after their fix are returned in result.Left.
-func (k *Runner) repair(ctx context.Context, choice fleet.RepairChoice) (result repair.Result, err error) {
-	m := k.newMigration(fleet.ClusterOperation{})
+func (r *Runner) repair(ctx context.Context, choice fleet.RepairChoice) (result repair.Result, err error) {
+	m := r.newMigration(fleet.ClusterOperation{})
 	defer m.close()
-	k.Layout = k.Layout.Clone()
+	r.Layout = r.Layout.Clone()
 	for round := 0; ; round++ {
 		seen, err := m.examine(ctx)
 		if err != nil {
@@ -117,16 +117,16 @@ func (m *migration) examine(ctx context.Context) (repair.Seen, error) {
 }
 
 // findLoading returns the IDs of the instances that are loading their data.
-func (k *Runner) findLoading(ctx context.Context) []string {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(k.Network.Timeout, queryTimeout))
+func (r *Runner) findLoading(ctx context.Context) []string {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Network.Timeout, queryTimeout))
 	defer cancel()
-	members := k.Layout.Members()
+	members := r.Layout.Members()
 	ids := make([]string, len(members))
 	var asked sync.WaitGroup
 	for i, member := range members {
 		asked.Go(func() {
-			in, err := k.servers[member.ID].Observe(ctx)
-			if in.Loading || err != nil && slices.Contains(k.Loading, member.ID) {
+			in, err := r.servers[member.ID].Observe(ctx)
+			if in.Loading || err != nil && slices.Contains(r.Loading, member.ID) {
 				ids[i] = member.ID
 			}
 		})

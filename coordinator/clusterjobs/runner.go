@@ -55,36 +55,36 @@ type Runner struct {
 	servers map[string]*redis.Server
 }
 
-// Open returns a Keeper that connects on demand.
+// Open returns a Runner that connects on demand.
 func Open(o Options) *Runner {
 	o.ProxyTimeout = cmp.Or(o.ProxyTimeout, time.Second)
-	k := &Runner{Options: o, servers: map[string]*redis.Server{}}
+	r := &Runner{Options: o, servers: map[string]*redis.Server{}}
 	for _, member := range o.Layout.Members() {
-		k.servers[member.ID] = o.Network.Server(member.Addr(), o.Password.Reveal())
+		r.servers[member.ID] = o.Network.Server(member.Addr(), o.Password.Reveal())
 	}
-	return k
+	return r
 }
 
 // Close closes the connections.
-func (k *Runner) Close() {
-	for _, s := range k.servers {
+func (r *Runner) Close() {
+	for _, s := range r.servers {
 		_ = s.Close()
 	}
 }
 
 // Do runs a job. The result is JSON-encodable and may accompany an error.
-func (k *Runner) Do(ctx context.Context, job operation.Job) (any, error) {
+func (r *Runner) Do(ctx context.Context, job operation.Job) (any, error) {
 	switch job.Task {
 	case operation.TaskFailover:
-		return k.failover(ctx, job.To)
+		return r.failover(ctx, job.To)
 	case operation.TaskRepair:
-		return k.repair(ctx, job.For.Cluster.Choice)
+		return r.repair(ctx, job.For.Cluster.Choice)
 	case operation.TaskReconnect:
-		return nil, k.reconnect(ctx)
+		return nil, r.reconnect(ctx)
 	case operation.TaskMove:
-		return k.move(ctx, job.For.Cluster)
+		return r.move(ctx, job.For.Cluster)
 	case operation.TaskProveEmpty:
-		return nil, k.verifyEmpty(ctx)
+		return nil, r.verifyEmpty(ctx)
 	default:
 		return nil, fmt.Errorf("unknown task %q", job.Task)
 	}
@@ -94,15 +94,15 @@ func (k *Runner) Do(ctx context.Context, job operation.Job) (any, error) {
 const queryTimeout = 500 * time.Millisecond
 
 // Views queries all instances concurrently and returns the views received, by node ID.
-func (k *Runner) Views(ctx context.Context) map[string]nodesconf.View {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(k.Network.Timeout, queryTimeout))
+func (r *Runner) Views(ctx context.Context) map[string]nodesconf.View {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Network.Timeout, queryTimeout))
 	defer cancel()
 	views := map[string]nodesconf.View{}
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	for _, member := range k.Layout.Members() {
+	for _, member := range r.Layout.Members() {
 		asked.Go(func() {
-			if v, _, err := k.servers[member.ID].Cluster(ctx); err == nil && v.Myself == member.ID {
+			if v, _, err := r.servers[member.ID].Cluster(ctx); err == nil && v.Myself == member.ID {
 				mu.Lock()
 				defer mu.Unlock()
 				views[member.ID] = v

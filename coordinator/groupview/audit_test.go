@@ -16,28 +16,28 @@ import (
 // claim a witness, nor replace an event.
 func TestAuditInboxTakesOnlyReadsOfItsGroup(t *testing.T) {
 	t.Parallel()
-	inOffice(t, func(o *office) {
-		restartable(o)
-		inbox, id, malformed := o.Keys.AuditInbox("main1"), ulid.Make().String(), ulid.Make().String()
-		o.put(consul.Set(inbox+malformed, []byte("{")))
+	withPublisher(t, func(f *fixture) {
+		restartable(f)
+		inbox, id, malformed := f.Keys.AuditInbox("main1"), ulid.Make().String(), ulid.Make().String()
+		f.put(consul.Set(inbox+malformed, []byte("{")))
 		for _, who := range []string{"Ann", "Bob"} {
-			o.set(inbox+id, fleet.Audit{ID: "x", Who: who, Witness: "c1", Name: "cli", Args: []string{"main1"},
+			f.set(inbox+id, fleet.Audit{ID: "x", Who: who, Witness: "c1", Name: "cli", Args: []string{"main1"},
 				Groups: []string{"main2"}, Operations: []string{"1"}})
-			o.work()
-			if left := o.list(inbox); len(left) > 0 {
-				o.t.Errorf("the inbox still has %v", left)
+			f.work()
+			if left := f.list(inbox); len(left) > 0 {
+				f.t.Errorf("the inbox still has %v", left)
 			}
 		}
-		stored := o.list(o.Keys.Event(id))
-		if len(stored) != 1 || len(o.list(o.Keys.Event(malformed))) > 0 {
-			o.t.Fatalf("the events are %v", o.list(o.Keys.Events()))
+		stored := f.list(f.Keys.Event(id))
+		if len(stored) != 1 || len(f.list(f.Keys.Event(malformed))) > 0 {
+			f.t.Fatalf("the events are %v", f.list(f.Keys.Events()))
 		}
 		event, err := records.Decode[fleet.Event](stored[0].Key, stored[0].Value)
-		errtest.Must(o.t, err)
+		errtest.Must(f.t, err)
 		want := &fleet.Audit{ID: id, Who: "Ann", Name: "cli", Args: []string{"main1"}, Groups: []string{"main1"},
 			Operations: []string{}, Read: true}
 		if diff := cmp.Diff(want, event.Audit); diff != "" {
-			o.t.Error(diff)
+			f.t.Error(diff)
 		}
 	})
 }

@@ -35,51 +35,51 @@ const (
 
 // processInboxes processes submissions and deletes stray keys, including those of removed groups. An error in
 // one group does not block the others.
-func (c *Publisher) processInboxes(ctx context.Context, state fleet.State, groups []string) (err error) {
+func (p *Publisher) processInboxes(ctx context.Context, state fleet.State, groups []string) (err error) {
 	var stray []consul.Op
 	read, taken, forwarded := map[fleet.Inbox]int{}, map[fleet.Inbox]bool{}, map[string]int{}
-	maps.DeleteFunc(c.answered, func(_ string, at time.Time) bool { return state.Now.Sub(at).Abs() > receiptTTL })
+	maps.DeleteFunc(p.answered, func(_ string, at time.Time) bool { return state.Now.Sub(at).Abs() > receiptTTL })
 	known := func(group string) bool { _, found := slices.BinarySearch(groups, group); return found }
-	c.names = slices.DeleteFunc(c.names, func(key string) (done bool) {
-		group, _, _ := strings.Cut(strings.TrimPrefix(key, c.Keys.GroupPrefixes()), "/")
-		inbox, inInbox := c.Keys.InboxOf(key)
+	p.names = slices.DeleteFunc(p.names, func(key string) (done bool) {
+		group, _, _ := strings.Cut(strings.TrimPrefix(key, p.Keys.GroupPrefixes()), "/")
+		inbox, inInbox := p.Keys.InboxOf(key)
 		switch {
-		case key == c.Keys.GroupPrefixes(), len(key) > maxKeyBytes, known(group) && (key == c.Keys.GroupView(group) || key == c.Keys.History(group)):
+		case key == p.Keys.GroupPrefixes(), len(key) > maxKeyBytes, known(group) && (key == p.Keys.GroupView(group) || key == p.Keys.History(group)):
 			return false
-		case key == c.Keys.Route(fleet.Base(key)) && c.keepsRoute(state, fleet.Base(key)), strings.HasPrefix(key, c.Keys.Receivers()):
+		case key == p.Keys.Route(fleet.Base(key)) && p.keepsRoute(state, fleet.Base(key)), strings.HasPrefix(key, p.Keys.Receivers()):
 			return false
 		case state.Spec == nil: // the set of groups is unknown
 			return false
 		case inInbox && (inbox == fleet.Inbox{} || known(inbox.Group)) && isID(fleet.Base(key)):
-			if !c.answered[key].IsZero() || taken[inbox] || read[inbox] == maxPerInbox {
+			if !p.answered[key].IsZero() || taken[inbox] || read[inbox] == maxPerInbox {
 				return false // one per round, so that the next is validated against updated records
 			}
 			read[inbox]++
-			waits, failed := c.processSubmission(ctx, state, inbox, key)
+			waits, failed := p.processSubmission(ctx, state, inbox, key)
 			taken[inbox], err = !waits, errors.Join(err, failed)
 			return false
-		case known(group) && key == c.Keys.AuditInbox(group)+fleet.Base(key) && isID(fleet.Base(key)):
+		case known(group) && key == p.Keys.AuditInbox(group)+fleet.Base(key) && isID(fleet.Base(key)):
 			if forwarded[group]++; forwarded[group] > maxPerInbox {
 				return false
 			}
-			if failed := c.forwardRead(ctx, group, key); failed != nil {
+			if failed := p.forwardRead(ctx, group, key); failed != nil {
 				err = errors.Join(err, failed)
 				return false
 			}
 		}
 		stray = append(stray, consul.Delete(key))
-		delete(c.published, key)
+		delete(p.published, key)
 		return true
 	})
 	for some := range slices.Chunk(stray, 2*maxTxnKeys) {
-		err = errors.Join(err, c.write(ctx, LabelFile, some))
+		err = errors.Join(err, p.write(ctx, LabelFile, some))
 	}
 	return err
 }
 
 // forwardRead turns the audit entry that a group's token left at key into an event, unless it is malformed or a repeat.
-func (c *Publisher) forwardRead(ctx context.Context, group, key string) error {
-	e, _, err := c.Client.Get(ctx, key)
+func (p *Publisher) forwardRead(ctx context.Context, group, key string) error {
+	e, _, err := p.Client.Get(ctx, key)
 	if err != nil {
 		return err
 	}
@@ -90,8 +90,8 @@ func (c *Publisher) forwardRead(ctx context.Context, group, key string) error {
 	if invalid != nil || err != nil {
 		return nil //nolint:nilerr // the caller deletes it
 	}
-	err = c.write(ctx, LabelTake, []consul.Op{consul.Create(c.Keys.Event(a.ID), value)})
-	if failedAt(err) == c.Keys.Event(a.ID) {
+	err = p.write(ctx, LabelTake, []consul.Op{consul.Create(p.Keys.Event(a.ID), value)})
+	if failedAt(err) == p.Keys.Event(a.ID) {
 		return nil
 	}
 	return err
@@ -99,8 +99,8 @@ func (c *Publisher) forwardRead(ctx context.Context, group, key string) error {
 
 // keepsRoute reports whether a group keeps its route: it is serving, or its record is unreadable. A
 // recreated group has no route until it serves again.
-func (c *Publisher) keepsRoute(state fleet.State, group string) bool {
-	return state.Groups[group].Phase == fleet.PhaseServing || state.Problems[c.Keys.Group(group)] != ""
+func (p *Publisher) keepsRoute(state fleet.State, group string) bool {
+	return state.Groups[group].Phase == fleet.PhaseServing || state.Problems[p.Keys.Group(group)] != ""
 }
 
 func isID(name string) bool {
@@ -115,7 +115,7 @@ func hasOpenSwitchover(state fleet.State, group string) bool {
 	})
 }
 
-// refusal is an error to return to the submitter rather than a failure of the clerk.
+// refusal is an error to return to the submitter rather than a failure of the publisher.
 type refusal struct{ error }
 
 // submission is a submission being processed.
@@ -128,29 +128,29 @@ type submission struct {
 
 // processSubmission atomically applies a submission and replaces it with a receipt. It deletes malformed
 // submissions and those for another term. A switchover waits while its group has another one.
-func (c *Publisher) processSubmission(ctx context.Context, state fleet.State, inbox fleet.Inbox, key string) (waits bool, _ error) {
-	e, found, err := c.Client.Get(ctx, key)
+func (p *Publisher) processSubmission(ctx context.Context, state fleet.State, inbox fleet.Inbox, key string) (waits bool, _ error) {
+	e, found, err := p.Client.Get(ctx, key)
 	if err != nil || !found {
 		return err == nil, err
 	}
 	s := submission{inbox: inbox, entry: e, state: state}
 	s.Submission, err = records.Decode[fleet.Submission](key, e.Value)
 	switch {
-	case err != nil || s.Term != c.Held.Session() || len(e.Value) > maxFleetSubmissionBytes || inbox.Group != "" && len(e.Value) > maxSubmissionBytes:
-		err = c.write(ctx, LabelTake, []consul.Op{consul.DeleteCAS(key, e.Index)})
+	case err != nil || s.Term != p.Held.Session() || len(e.Value) > maxFleetSubmissionBytes || inbox.Group != "" && len(e.Value) > maxSubmissionBytes:
+		err = p.write(ctx, LabelTake, []consul.Op{consul.DeleteCAS(key, e.Index)})
 	case s.Hold != nil:
-		err = c.applyHold(ctx, s)
+		err = p.applyHold(ctx, s)
 	default:
 		op, refused := requestOf(state, inbox, s.Submission, ulid.Make().String())
 		if err = (refusal{refused}); refused == nil {
 			if op.Kind == fleet.OperationFailover && hasOpenSwitchover(state, op.Groups[0]) {
 				return true, nil
 			}
-			err = c.applyOperation(ctx, s, op)
+			err = p.applyOperation(ctx, s, op)
 		}
 	}
 	if errors.As(err, &refusal{}) {
-		err = c.writeReceipt(s, fleet.Receipt{Refused: printable(err.Error(), maxKeyBytes)}, nil, c.handlerFor(ctx))
+		err = p.writeReceipt(s, fleet.Receipt{Refused: printable(err.Error(), maxKeyBytes)}, nil, p.handlerFor(ctx))
 	}
 	if failedAt(err) == key {
 		return false, nil // the conflicting write triggers another round
@@ -158,12 +158,12 @@ func (c *Publisher) processSubmission(ctx context.Context, state fleet.State, in
 	return false, err
 }
 
-func (c *Publisher) handlerFor(ctx context.Context) func([]consul.Op) error {
-	return func(ops []consul.Op) error { return c.write(ctx, LabelTake, ops) }
+func (p *Publisher) handlerFor(ctx context.Context) func([]consul.Op) error {
+	return func(ops []consul.Op) error { return p.write(ctx, LabelTake, ops) }
 }
 
 // writeReceipt writes a receipt together with ops. The transaction fails if the submission was withdrawn.
-func (c *Publisher) writeReceipt(s submission, a fleet.Receipt, ops []consul.Op, write func([]consul.Op) error) error {
+func (p *Publisher) writeReceipt(s submission, a fleet.Receipt, ops []consul.Op, write func([]consul.Op) error) error {
 	a.Format = fleet.Format
 	value, err := records.Encode(a)
 	if err != nil {
@@ -173,13 +173,13 @@ func (c *Publisher) writeReceipt(s submission, a fleet.Receipt, ops []consul.Op,
 		return write(append(ops, consul.CheckIndex(s.entry.Key, s.entry.Index), consul.Delete(s.entry.Key)))
 	}
 	if err = write(append(ops, consul.CAS(s.entry.Key, value, s.entry.Index))); err == nil {
-		c.answered[s.entry.Key] = s.state.Now
+		p.answered[s.entry.Key] = s.state.Now
 	}
 	return err
 }
 
 // writeOperation writes op with check-and-set on index, along with its audit entry, events and receipt.
-func (c *Publisher) writeOperation(s submission, op fleet.Operation, index uint64, write func([]consul.Op) error, events ...fleet.Event) error {
+func (p *Publisher) writeOperation(s submission, op fleet.Operation, index uint64, write func([]consul.Op) error, events ...fleet.Event) error {
 	var ops []consul.Op
 	var errs []error
 	add := func(key string, record any, index uint64) {
@@ -187,28 +187,28 @@ func (c *Publisher) writeOperation(s submission, op fleet.Operation, index uint6
 		ops, errs = append(ops, consul.CAS(key, value, index)), append(errs, err)
 	}
 	entry := auditOf(s.Submission, op, ulid.Make().String(), s.state.Now)
-	add(c.Keys.Operation(op.ID), op, index)
-	add(c.Keys.Event(entry.ID), entry.Event(), 0)
+	add(p.Keys.Operation(op.ID), op, index)
+	add(p.Keys.Event(entry.ID), entry.Event(), 0)
 	for _, e := range events {
-		add(c.Keys.Event(ulid.Make().String()), e, 0)
+		add(p.Keys.Event(ulid.Make().String()), e, 0)
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	return c.writeReceipt(s, fleet.Receipt{Request: op.ID, Audit: entry.ID}, ops, write)
+	return p.writeReceipt(s, fleet.Receipt{Request: op.ID, Audit: entry.ID}, ops, write)
 }
 
-func (c *Publisher) applyOperation(ctx context.Context, s submission, op fleet.Operation) error {
+func (p *Publisher) applyOperation(ctx context.Context, s submission, op fleet.Operation) error {
 	op.Ask = fleet.Base(s.entry.Key)
 	if s.Settings != nil {
-		return c.applySettings(ctx, s, op)
+		return p.applySettings(ctx, s, op)
 	}
 	if op.Rotation.Sealed != "" {
 		var recipient string
 		if s.state.Control != nil {
 			recipient = s.state.Control.Recipient
 		}
-		sealed, err := c.Key.EncryptAgain(op.Rotation.Sealed, c.Key.For(recipient).Recipient(), s.inbox.Group)
+		sealed, err := p.Key.EncryptAgain(op.Rotation.Sealed, p.Key.For(recipient).Recipient(), s.inbox.Group)
 		if err != nil {
 			return refusal{err}
 		}
@@ -220,19 +220,19 @@ func (c *Publisher) applyOperation(ctx context.Context, s submission, op fleet.O
 			op = upon
 		}
 	}
-	return c.writeOperation(s, op, 0, c.handlerFor(ctx))
+	return p.writeOperation(s, op, 0, p.handlerFor(ctx))
 }
 
 // applyHold pauses or resumes an operation. It rereads the record, since the operation can advance
 // at any time.
-func (c *Publisher) applyHold(ctx context.Context, s submission) error {
+func (p *Publisher) applyHold(ctx context.Context, s submission) error {
 	unknown := refusal{errors.New("there is no such operation")}
 	if !isID(s.Hold.ID) {
 		return unknown
 	}
-	key, by := c.Keys.Operation(s.Hold.ID), printable(s.By, maxNameRunes)
+	key, by := p.Keys.Operation(s.Hold.ID), printable(s.By, maxNameRunes)
 	for try := 1; ; try++ {
-		e, _, err := c.Client.Get(ctx, key)
+		e, _, err := p.Client.Get(ctx, key)
 		if err != nil {
 			return err
 		}
@@ -243,7 +243,7 @@ func (c *Publisher) applyHold(ctx context.Context, s submission) error {
 		if op, err = withHold(s.inbox, op, *s.Hold, by); err != nil {
 			return refusal{err}
 		}
-		err = c.writeOperation(s, op, e.Index, c.handlerFor(ctx), kinds.All().Held(op, map[bool]string{false: "paused", true: "resumed"}[s.Hold.Resume], by, s.state.Now))
+		err = p.writeOperation(s, op, e.Index, p.handlerFor(ctx), kinds.All().Held(op, map[bool]string{false: "paused", true: "resumed"}[s.Hold.Resume], by, s.state.Now))
 		if failedAt(err) != key || try == maxPerInbox {
 			return err
 		}
@@ -251,12 +251,12 @@ func (c *Publisher) applyHold(ctx context.Context, s submission) error {
 }
 
 // checkSynchronous refuses settings that turn on synchronous durability while the group cannot have it.
-func (c *Publisher) checkSynchronous(ctx context.Context, s submission) error {
+func (p *Publisher) checkSynchronous(ctx context.Context, s submission) error {
 	g := s.Settings.Next
 	if !g.IsSynchronous() || s.Settings.Was.IsSynchronous() {
 		return nil
 	}
-	state, err := records.WithProxies(ctx, c.Client, fleet.NameIn(c.Keys.Spec()), s.state)
+	state, err := records.WithProxies(ctx, p.Client, fleet.NameIn(p.Keys.Spec()), s.state)
 	if err != nil {
 		return err
 	}
@@ -267,12 +267,12 @@ func (c *Publisher) checkSynchronous(ctx context.Context, s submission) error {
 }
 
 // applySettings applies a group admin's settings to the spec.
-func (c *Publisher) applySettings(ctx context.Context, s submission, op fleet.Operation) error {
-	entries, err := c.Client.List(ctx, c.Keys.Spec())
+func (p *Publisher) applySettings(ctx context.Context, s submission, op fleet.Operation) error {
+	entries, err := p.Client.List(ctx, p.Keys.Spec())
 	if err != nil {
 		return err
 	}
-	stored, err := records.SpecOf(fleet.NameIn(c.Keys.Spec()), entries)
+	stored, err := records.SpecOf(fleet.NameIn(p.Keys.Spec()), entries)
 	if err != nil || s.state.Groups[s.inbox.Group].Phase != fleet.PhaseServing {
 		return refusal{fmt.Errorf("group %s is not serving, or its spec cannot be read", s.inbox.Group)}
 	}
@@ -280,25 +280,25 @@ func (c *Publisher) applySettings(ctx context.Context, s submission, op fleet.Op
 	if err != nil {
 		return refusal{err}
 	}
-	if err := c.checkSynchronous(ctx, s); err != nil {
+	if err := p.checkSynchronous(ctx, s); err != nil {
 		return err
 	}
 	change, err := stored.Change(next, strings.ToLower(op.ID))
 	if err != nil {
 		return err
 	}
-	err = c.writeOperation(s, operation.Upon(stored.Record, next, op), 0, func(ops []consul.Op) error {
-		return c.Effects.Do(ctx, LabelTake, func(ctx context.Context) error {
-			guard, err := c.Held.Guard()
+	err = p.writeOperation(s, operation.Upon(stored.Record, next, op), 0, func(ops []consul.Op) error {
+		return p.Effects.Do(ctx, LabelTake, func(ctx context.Context) error {
+			guard, err := p.Held.Guard()
 			if err == nil {
-				_, err = change.Write(ctx, c.Client, append(ops, guard)...)
+				_, err = change.Write(ctx, p.Client, append(ops, guard)...)
 			}
 			return err
 		})
 	})
 	switch {
 	case errors.Is(err, consul.ErrDenied):
-		c.Log.WithError(err).Warn("cannot apply a group admin's settings change; `redfleet init --consul ADDRESS` shows how to update the policies")
+		p.Log.WithError(err).Warn("cannot apply a group admin's settings change; `redfleet init --consul ADDRESS` shows how to update the policies")
 		return refusal{errors.New("the coordinators' policy predates roles and does not allow writing the spec; `redfleet init --consul " +
 			"ADDRESS` shows how to update it")}
 	case errors.Is(err, consul.ErrTooLarge):

@@ -37,12 +37,12 @@ type pendingWrite struct {
 }
 
 // publishGroups writes the routes, histories and excerpts that have changed.
-func (c *Publisher) publishGroups(ctx context.Context, r Records, parts fleet.Parts, groups []string) (err error) {
+func (p *Publisher) publishGroups(ctx context.Context, r Records, parts fleet.Parts, groups []string) (err error) {
 	var due []pendingWrite
-	histories := c.events.byGroup(c.Keys, r.Entries)
+	histories := p.events.byGroup(p.Keys, r.Entries)
 	entries := sync.OnceValue(func() map[string]consul.Entry { return byKey(r.Entries) })
 	for _, group := range groups {
-		if c.isDeferred(r.State, group) {
+		if p.isDeferred(r.State, group) {
 			continue
 		}
 		if route, ok := parts.Route(group); ok {
@@ -51,40 +51,40 @@ func (c *Publisher) publishGroups(ctx context.Context, r Records, parts fleet.Pa
 				route.LimitsClients = redisconf.LimitsClients(g.Config)
 				route.KeyEvents = strings.ContainsAny(strings.Join(g.Config["notify-keyspace-events"], ""), "KE")
 			}
-			routed, err := c.route(route, len(r.State.Groups[group].UserList.Rotating) > 0, entries)
+			routed, err := p.route(route, len(r.State.Groups[group].UserList.Rotating) > 0, entries)
 			if err != nil {
 				return err
 			}
 			due = append(due, routed...)
 		}
-		if key, h := c.Keys.History(group), histories[group]; !reflect.DeepEqual(c.published[key], h) {
+		if key, h := p.Keys.History(group), histories[group]; !reflect.DeepEqual(p.published[key], h) {
 			value, err := encodeHistory(h)
 			if err != nil {
 				return err
 			}
 			due = append(due, pendingWrite{key, h, []consul.Op{consul.Set(key, value)}, len(value)})
 		}
-		if key, v := c.Keys.GroupView(group), parts.GroupView(c.Keys, group, c.Name); !reflect.DeepEqual(c.published[key], v.WithoutHeartbeat()) {
+		if key, v := p.Keys.GroupView(group), parts.GroupView(p.Keys, group, p.Name); !reflect.DeepEqual(p.published[key], v.WithoutHeartbeat()) {
 			value, err := encodeGroupView(v)
 			if err != nil {
 				return err
 			}
-			due = append(due, pendingWrite{key, v.WithoutHeartbeat(), c.lockOps(key, value), len(value)}) // the lock shows readers that the copy is maintained
+			due = append(due, pendingWrite{key, v.WithoutHeartbeat(), p.lockOps(key, value), len(value)}) // the lock shows readers that the copy is maintained
 		}
 	}
-	return c.writePending(ctx, due)
+	return p.writePending(ctx, due)
 }
 
 // writePending writes due in batches. It skips keys that Consul rejects.
-func (c *Publisher) writePending(ctx context.Context, due []pendingWrite) (refused error) {
+func (p *Publisher) writePending(ctx context.Context, due []pendingWrite) (refused error) {
 	for len(due) > 0 {
 		var ops []consul.Op
 		n, size := 0, 0
 		for ; n < min(len(due), maxTxnKeys) && size+due[n].size <= maxTxnBytes; n++ {
 			ops, size = append(ops, due[n].steps...), size+due[n].size
-			delete(c.published, due[n].key) // a write can succeed even if its response is lost
+			delete(p.published, due[n].key) // a write can succeed even if its response is lost
 		}
-		err := c.write(ctx, LabelFile, ops)
+		err := p.write(ctx, LabelFile, ops)
 		if i := slices.IndexFunc(due[:n], func(f pendingWrite) bool { return f.key == failedAt(err) }); i >= 0 {
 			due, refused = slices.Delete(due, i, i+1), err
 			continue
@@ -93,7 +93,7 @@ func (c *Publisher) writePending(ctx context.Context, due []pendingWrite) (refus
 			return errors.Join(err, refused)
 		}
 		for _, f := range due[:n] {
-			c.published[f.key] = f.message
+			p.published[f.key] = f.message
 		}
 		due = due[n:]
 	}
@@ -101,16 +101,16 @@ func (c *Publisher) writePending(ctx context.Context, due []pendingWrite) (refus
 }
 
 // isDeferred reports whether formingInterval defers a group's update. If not, it restarts the interval.
-func (c *Publisher) isDeferred(state fleet.State, group string) bool {
-	last, stored := c.published[c.Keys.GroupView(group)].(fleet.GroupView)
+func (p *Publisher) isDeferred(state fleet.State, group string) bool {
+	last, stored := p.published[p.Keys.GroupView(group)].(fleet.GroupView)
 	if state.Groups[group].Phase == fleet.PhaseServing || last.Group != nil && last.Group.Phase == fleet.PhaseServing {
-		delete(c.forming, group)
+		delete(p.forming, group)
 		return false
 	}
-	if stored && state.Now.Sub(c.forming[group]) < formingInterval {
+	if stored && state.Now.Sub(p.forming[group]) < formingInterval {
 		return true
 	}
-	c.forming[group] = state.Now
+	p.forming[group] = state.Now
 	return false
 }
 

@@ -31,7 +31,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/wakeup"
 )
 
-// The labels of the clerk's effects.
+// The labels of the publisher's effects.
 const (
 	LabelFile effect.Label = "coordinator: file the groups' folders"
 	LabelTake effect.Label = "coordinator: take over what was asked for in a folder"
@@ -46,7 +46,7 @@ const (
 	deniedRetryDelay = time.Minute
 )
 
-// Options configures a Clerk for one leadership term.
+// Options configures a Publisher for one leadership term.
 type Options struct {
 	Client *consul.Client
 	Held   *consul.Held
@@ -93,20 +93,20 @@ type Publisher struct {
 	events events
 }
 
-// New returns a Clerk configured by o.
+// New returns a Publisher configured by o.
 func New(o Options) *Publisher {
 	return &Publisher{Options: o, wake: make(chan struct{}, 1), changed: true, answered: map[string]time.Time{}}
 }
 
 // Update replaces the cached records with a newer snapshot, which the caller must not modify
 // afterwards.
-func (c *Publisher) Update(r Records) { c.note(func() { c.next = &r }) }
+func (p *Publisher) Update(r Records) { p.note(func() { p.next = &r }) }
 
-func (c *Publisher) note(edit func()) {
-	c.mu.Lock()
+func (p *Publisher) note(edit func()) {
+	p.mu.Lock()
 	edit()
-	c.mu.Unlock()
-	wakeup.Send(c.wake)
+	p.mu.Unlock()
+	wakeup.Send(p.wake)
 }
 
 // ErrShutOut means that the token lost access to the per-group records. The caller must destroy the
@@ -114,36 +114,36 @@ func (c *Publisher) note(edit func()) {
 var ErrShutOut = errors.New("the per-group records can no longer be updated")
 
 // Run maintains the per-group records until ctx is done. Any error wraps ErrShutOut.
-func (c *Publisher) Run(ctx context.Context) error {
+func (p *Publisher) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var watch sync.WaitGroup
 	defer func() { cancel(); watch.Wait() }()
-	watchOnce := sync.OnceFunc(func() { watch.Go(func() { c.watch(ctx) }) })
+	watchOnce := sync.OnceFunc(func() { watch.Go(func() { p.watch(ctx) }) })
 	failing := false
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-c.wake:
+		case <-p.wake:
 		}
-		err, wait := c.round(ctx), roundInterval
-		if err == nil && c.done != nil && movesProxies(c.done.State) {
+		err, wait := p.round(ctx), roundInterval
+		if err == nil && p.done != nil && movesProxies(p.done.State) {
 			wait = cutoverInterval
 		}
 		switch {
-		case errors.Is(err, consul.ErrDenied) && c.writes > 0:
+		case errors.Is(err, consul.ErrDenied) && p.writes > 0:
 			return fmt.Errorf("%w: %w", ErrShutOut, err)
 		case errors.Is(err, consul.ErrDenied):
 			wait = deniedRetryDelay
-		case c.mark != 0:
+		case p.mark != 0:
 			watchOnce() // a watch on an empty prefix wakes on every Consul write (hazard K4)
 		}
 		if err != nil {
 			if !failing && ctx.Err() == nil {
-				c.Log.WithError(err).Warn("the per-group records are out of date, which affects group-scoped tokens; if a permission is " +
+				p.Log.WithError(err).Warn("the per-group records are out of date, which affects group-scoped tokens; if a permission is " +
 					"missing, `redfleet init --consul …` prints the current policies")
 			}
-			c.note(func() { c.changed = true })
+			p.note(func() { p.changed = true })
 		}
 		failing = err != nil
 		if ctxtime.Sleep(ctx, wait) != nil {
@@ -161,61 +161,61 @@ func movesProxies(state fleet.State) bool {
 	return false
 }
 
-// watch signals every write to the prefix, including the clerk's own, since Consul does not
+// watch signals every write to the prefix, including the publisher's own, since Consul does not
 // identify writers.
-func (c *Publisher) watch(ctx context.Context) {
+func (p *Publisher) watch(ctx context.Context) {
 	var last uint64
-	_ = c.Client.WatchIndex(ctx, c.Keys.GroupPrefixes(), func(index uint64) {
+	_ = p.Client.WatchIndex(ctx, p.Keys.GroupPrefixes(), func(index uint64) {
 		back := index < last
 		last = index
-		c.note(func() { c.changed, c.back = true, c.back || back })
+		p.note(func() { p.changed, p.back = true, p.back || back })
 	})
 }
 
 // round publishes the newest snapshot and processes submissions.
-func (c *Publisher) round(ctx context.Context) (err error) {
-	c.mu.Lock()
-	r, changed, back := c.next, c.changed, c.back
-	c.changed, c.back = c.changed && r == nil, false
-	c.mu.Unlock()
+func (p *Publisher) round(ctx context.Context) (err error) {
+	p.mu.Lock()
+	r, changed, back := p.next, p.changed, p.back
+	p.changed, p.back = p.changed && r == nil, false
+	p.mu.Unlock()
 	if r == nil {
 		return nil
 	}
-	if back && c.mark != 0 { // test for a restore; tombstone cleanup also lowers the index
-		if err := c.write(ctx, LabelFile, nil); err != nil && c.mark != 0 {
-			c.note(func() { c.back = true })
+	if back && p.mark != 0 { // test for a restore; tombstone cleanup also lowers the index
+		if err := p.write(ctx, LabelFile, nil); err != nil && p.mark != 0 {
+			p.note(func() { p.back = true })
 			return err
 		}
 	}
-	if c.mark == 0 {
-		if err := c.begin(ctx); err != nil {
+	if p.mark == 0 {
+		if err := p.begin(ctx); err != nil {
 			return err
 		}
 	}
 	if changed {
-		if err := c.readNames(ctx); err != nil {
+		if err := p.readNames(ctx); err != nil {
 			return err
 		}
 	}
 	parts := r.State.Parts()
 	groups := slices.DeleteFunc(parts.Groups(), func(name string) bool { return !fleet.ValidName(name) })
-	if r != c.done {
-		if err = c.publishGroups(ctx, *r, parts, groups); err == nil {
-			c.done = r
-		} else if failedAt(err) == "" || c.mark == 0 { // not specific to one group
+	if r != p.done {
+		if err = p.publishGroups(ctx, *r, parts, groups); err == nil {
+			p.done = r
+		} else if failedAt(err) == "" || p.mark == 0 { // not specific to one group
 			return err
 		}
 	}
-	return errors.Join(err, c.processInboxes(ctx, r.State, groups))
+	return errors.Join(err, p.processInboxes(ctx, r.State, groups))
 }
 
 // begin locks the root key and clears the cache, so that every key is rewritten.
-func (c *Publisher) begin(ctx context.Context) error {
-	c.mark, c.published, c.forming, c.done = 0, map[string]any{}, map[string]time.Time{}, nil
-	return c.Effects.Do(ctx, LabelFile, func(ctx context.Context) error {
-		results, err := c.Held.Txn(ctx, c.lockOps(c.Keys.GroupPrefixes(), nil)...)
+func (p *Publisher) begin(ctx context.Context) error {
+	p.mark, p.published, p.forming, p.done = 0, map[string]any{}, map[string]time.Time{}, nil
+	return p.Effects.Do(ctx, LabelFile, func(ctx context.Context) error {
+		results, err := p.Held.Txn(ctx, p.lockOps(p.Keys.GroupPrefixes(), nil)...)
 		if err == nil {
-			c.mark = results[len(results)-1].Index
+			p.mark = results[len(results)-1].Index
 		}
 		return err
 	})
@@ -223,34 +223,34 @@ func (c *Publisher) begin(ctx context.Context) error {
 
 // lockOps returns operations that write key and lock it with the lease's session, breaking any other
 // session's lock.
-func (c *Publisher) lockOps(key string, value []byte) []consul.Op {
-	return []consul.Op{consul.Delete(key), consul.Lock(key, value, c.Held.Session())}
+func (p *Publisher) lockOps(key string, value []byte) []consul.Op {
+	return []consul.Op{consul.Delete(key), consul.Lock(key, value, p.Held.Session())}
 }
 
 // readNames lists the existing keys and marks deleted ones for rewriting.
-func (c *Publisher) readNames(ctx context.Context) (err error) {
-	if c.names, err = c.Client.Keys(ctx, c.Keys.GroupPrefixes()); err != nil {
+func (p *Publisher) readNames(ctx context.Context) (err error) {
+	if p.names, err = p.Client.Keys(ctx, p.Keys.GroupPrefixes()); err != nil {
 		return err
 	}
-	for key := range c.published {
-		if _, there := slices.BinarySearch(c.names, key); !there {
-			delete(c.published, key)
-			c.done = nil
+	for key := range p.published {
+		if _, there := slices.BinarySearch(p.names, key); !there {
+			delete(p.published, key)
+			p.done = nil
 		}
 	}
 	return nil
 }
 
 // write runs ops in one transaction guarded by the lease.
-func (c *Publisher) write(ctx context.Context, l effect.Label, ops []consul.Op) error {
-	return c.Effects.Do(ctx, l, func(ctx context.Context) error {
-		c.writes++
-		results, err := c.Held.Txn(ctx, append([]consul.Op{consul.CAS(c.Keys.GroupPrefixes(), []byte(strconv.Itoa(c.writes)), c.mark)}, ops...)...)
+func (p *Publisher) write(ctx context.Context, l effect.Label, ops []consul.Op) error {
+	return p.Effects.Do(ctx, l, func(ctx context.Context) error {
+		p.writes++
+		results, err := p.Held.Txn(ctx, append([]consul.Op{consul.CAS(p.Keys.GroupPrefixes(), []byte(strconv.Itoa(p.writes)), p.mark)}, ops...)...)
 		switch {
 		case err == nil:
-			c.mark = results[0].Index
-		case failedAt(err) == c.Keys.GroupPrefixes():
-			c.mark = 0
+			p.mark = results[0].Index
+		case failedAt(err) == p.Keys.GroupPrefixes():
+			p.mark = 0
 		}
 		return err
 	})

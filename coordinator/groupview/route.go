@@ -19,19 +19,19 @@ type routeInputs struct {
 }
 
 // route returns the write for a group's route, or nil if it is unchanged.
-func (c *Publisher) route(route fleet.Route, rotating bool, entries func() map[string]consul.Entry) ([]pendingWrite, error) {
+func (p *Publisher) route(route fleet.Route, rotating bool, entries func() map[string]consul.Entry) ([]pendingWrite, error) {
 	var sealed consul.Entry
 	needs := route.TLS.Certified() || route.OwnUsers || rotating
 	if needs {
-		sealed = entries()[c.Keys.Secret(route.Group)]
+		sealed = entries()[p.Keys.Secret(route.Group)]
 	}
-	key, message := c.Keys.Route(route.Group), routeInputs{route, sealed.Index} // not locked: proxies need the route even without a leader
-	if reflect.DeepEqual(c.published[key], message) {
+	key, message := p.Keys.Route(route.Group), routeInputs{route, sealed.Index} // not locked: proxies need the route even without a leader
+	if reflect.DeepEqual(p.published[key], message) {
 		return nil, nil
 	}
 	if needs {
-		if err := forProxies(&route, c.Key, sealed); err != nil { // still publish membership changes
-			c.Log.WithError(err).Warnf("the route of group %s has no certificates or credentials; its proxies keep using their current ones", route.Group)
+		if err := forProxies(&route, p.Key, sealed); err != nil { // still publish membership changes
+			p.Log.WithError(err).Warnf("the route of group %s has no certificates or credentials; its proxies keep using their current ones", route.Group)
 		}
 	}
 	value, err := records.Encode(route)

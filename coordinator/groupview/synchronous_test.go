@@ -18,21 +18,21 @@ func TestGroupAdminNeedsAProxyForSynchronous(t *testing.T) {
 	for want, proxy := range map[string]fleet.ProxyReport{
 		"needs a proxy": {}, "": {Groups: serves},
 	} {
-		inOffice(t, func(o *office) {
-			for _, g := range plan.Next(o.state, nil).Goals {
-				o.state.Goals[g.Node] = g
+		withPublisher(t, func(f *fixture) {
+			for _, g := range plan.Next(f.state, nil).Goals {
+				f.state.Goals[g.Node] = g
 			}
 			proxy.Format, proxy.Name = fleet.Format, "app"
 			report, err := records.Encode(proxy)
 			errtest.Must(t, err)
-			spec, err := records.Encode(o.state.Spec)
+			spec, err := records.Encode(f.state.Spec)
 			errtest.Must(t, err)
-			o.put(consul.Set(o.Keys.Spec(), spec), consul.Lock(o.Keys.Proxy("app"), report, o.list(o.Keys.Lease())[0].Session))
-			g := o.state.Spec.Spec.WithDefaults().Groups[0]
+			f.put(consul.Set(f.Keys.Spec(), spec), consul.Lock(f.Keys.Proxy("app"), report, f.list(f.Keys.Lease())[0].Session))
+			g := f.state.Spec.Spec.WithDefaults().Groups[0]
 			s := fleet.SubmittedSettings{Was: g, Next: g}
 			s.Next.Durability, s.Next.MaxLag = fleet.Synchronous, fleet.DefaultMaxLag
 			ask := fleet.Submission{Request: &fleet.Operation{Kind: fleet.OperationSettings, Groups: []string{"main1"}}, Settings: &s}
-			answer, state := o.asked(desks()["admin"], ask)
+			answer, state := f.asked(inboxes()["admin"], ask)
 			if !strings.Contains(answer.Refused, want) || state.Spec.Spec.Groups[0].IsSynchronous() != (want == "") {
 				t.Errorf("got %+v, want %q", answer, want)
 			}

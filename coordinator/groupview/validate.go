@@ -200,7 +200,7 @@ func withSettings(rec fleet.SpecRecord, group string, asked fleet.SubmittedSetti
 // auditOf returns the audit entry for an accepted submission. The coordinator sets the command,
 // groups and operation; the other details are the submitter's claims.
 func auditOf(ask fleet.Submission, op fleet.Operation, id string, now time.Time) fleet.Audit {
-	a := fleet.Audit{ID: id, At: now, Who: printable(ask.By, maxNameRunes), Via: "command line", Name: verbOf(ask, op),
+	a := fleet.Audit{ID: id, At: now, Who: printable(ask.By, maxNameRunes), Via: "command line", Name: commandOf(ask, op),
 		Args: []string{}, Groups: append([]string{}, op.Groups[:min(len(op.Groups), maxListed)]...), Operations: []string{op.ID}}
 	if ask.Audit == nil {
 		return a
@@ -226,7 +226,7 @@ func withClaims(a, claimed fleet.Audit) fleet.Audit {
 	return a
 }
 
-func verbOf(ask fleet.Submission, op fleet.Operation) string {
+func commandOf(ask fleet.Submission, op fleet.Operation) string {
 	switch {
 	case ask.Hold != nil && ask.Hold.Resume:
 		return "operations resume"

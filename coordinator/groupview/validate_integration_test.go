@@ -17,42 +17,42 @@ import (
 // operations, and cannot opt out of a multi-group operation.
 func TestAGroupHoldsItsOwnOperations(t *testing.T) {
 	t.Parallel()
-	inOffice(t, func(o *office) {
-		restartable(o)
-		own := desks()["operator"]
+	withPublisher(t, func(f *fixture) {
+		restartable(f)
+		own := inboxes()["operator"]
 		for _, c := range []struct {
 			kind   fleet.OperationKind
 			groups string
 			may    bool
 		}{{fleet.OperationRollout, "main1", true}, {fleet.OperationRollout, "main2", false}, {fleet.OperationReplace, "main1", false}, {fleet.OperationDrain, "", false}, {fleet.OperationRollout, "main1 main2", false}} {
-			op := operation.New(ulid.Make().String(), "root", o.state.Now, c.kind, strings.Fields(c.groups))
-			o.set(o.Keys.Operation(op.ID), op)
-			answer, state := o.asked(own, fleet.Submission{Hold: &fleet.Hold{ID: op.ID}})
+			op := operation.New(ulid.Make().String(), "root", f.state.Now, c.kind, strings.Fields(c.groups))
+			f.set(f.Keys.Operation(op.ID), op)
+			answer, state := f.asked(own, fleet.Submission{Hold: &fleet.Hold{ID: op.ID}})
 			if (state.Operations[op.ID].Paused == "ann") != c.may {
 				t.Errorf("%+v: %+v", c, answer)
 			}
-			if answer, state = o.asked(fleet.Inbox{}, fleet.Submission{Hold: &fleet.Hold{ID: op.ID, Resume: c.may}}); (state.Operations[op.ID].Paused == "") != c.may {
+			if answer, state = f.asked(fleet.Inbox{}, fleet.Submission{Hold: &fleet.Hold{ID: op.ID, Resume: c.may}}); (state.Operations[op.ID].Paused == "") != c.may {
 				t.Errorf("%+v, by the fleet's operator: %+v", c, answer)
 			}
-			o.state.Operations = state.Operations
+			f.state.Operations = state.Operations
 		}
 		restart := fleet.Submission{Request: &fleet.Operation{Kind: fleet.OperationRollout, Groups: []string{"main1"}, Rollout: fleet.Rollout{Deadline: 1, MaxUnavailable: 1}}}
-		if answer, _ := o.asked(own, restart); !strings.Contains(answer.Refused, "covers several groups") {
+		if answer, _ := f.asked(own, restart); !strings.Contains(answer.Refused, "covers several groups") {
 			t.Errorf("a restart during the fleet's rollout: %+v", answer)
 		}
-		o.state.Operations = map[string]fleet.Operation{}
+		f.state.Operations = map[string]fleet.Operation{}
 		for i := range maxOpen + 1 {
-			answer, state := o.asked(own, restart)
+			answer, state := f.asked(own, restart)
 			if (answer.Refused == "") != (i < maxOpen) {
 				t.Fatalf("restart %d: %+v", i, answer)
 			}
-			o.state.Operations[answer.Request] = state.Operations[answer.Request]
+			f.state.Operations[answer.Request] = state.Operations[answer.Request]
 		}
-		o.state.Now = o.state.Now.Add(receiptTTL + time.Second)
+		f.state.Now = f.state.Now.Add(receiptTTL + time.Second)
 		for range 2 * maxOpen {
-			o.work()
+			f.work()
 		}
-		if left := o.list(o.Keys.Inbox(own)); len(left) > 0 {
+		if left := f.list(f.Keys.Inbox(own)); len(left) > 0 {
 			t.Errorf("%d unfetched receipts are left", len(left))
 		}
 	})

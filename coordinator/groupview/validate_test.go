@@ -17,39 +17,39 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
-func (o *office) set(key string, record any) {
-	o.t.Helper()
+func (f *fixture) set(key string, record any) {
+	f.t.Helper()
 	value, err := records.Encode(record)
-	errtest.Must(o.t, err)
-	o.put(consul.Set(key, value))
+	errtest.Must(f.t, err)
+	f.put(consul.Set(key, value))
 }
 
 // asked submits ask and returns the answer and the resulting records. A refusal must not change the
 // records.
-func (o *office) asked(i fleet.Inbox, ask fleet.Submission) (answer fleet.Receipt, state fleet.State) {
-	o.t.Helper()
-	key, before := o.Keys.Inbox(i)+ulid.Make().String(), o.list(o.Keys.Prefix())
-	ask.Format, ask.Term, ask.By = fleet.Format, o.Held.Session(), "ann"
-	o.set(key, ask)
-	o.work()
-	o.work() // the answer must survive another round
-	if left := o.list(key); len(left) != 1 || json.Unmarshal(left[0].Value, &answer) != nil {
-		o.t.Fatalf("on the desk lies %v", left)
+func (f *fixture) asked(i fleet.Inbox, ask fleet.Submission) (answer fleet.Receipt, state fleet.State) {
+	f.t.Helper()
+	key, before := f.Keys.Inbox(i)+ulid.Make().String(), f.list(f.Keys.Prefix())
+	ask.Format, ask.Term, ask.By = fleet.Format, f.Held.Session(), "ann"
+	f.set(key, ask)
+	f.work()
+	f.work() // the answer must survive another round
+	if left := f.list(key); len(left) != 1 || json.Unmarshal(left[0].Value, &answer) != nil {
+		f.t.Fatalf("the inbox still has %v", left)
 	}
-	after := o.list(o.Keys.Prefix())
+	after := f.list(f.Keys.Prefix())
 	if same := cmp.Equal(before, after); same != (answer.Refused != "") {
-		o.t.Errorf("the answer is %+v, and the records are as before: %t", answer, same)
+		f.t.Errorf("the answer is %+v, and the records are as before: %t", answer, same)
 	}
-	return answer, records.StateOf(assesstest.Fleet, after, o.state.Now)
+	return answer, records.StateOf(assesstest.Fleet, after, f.state.Now)
 }
 
-func desks() map[string]fleet.Inbox {
+func inboxes() map[string]fleet.Inbox {
 	return map[string]fleet.Inbox{"fleet": {}, "operator": {Group: "main1"}, "admin": {Group: "main1", Admin: true}}
 }
 
-// TestEachDeskTakesItsKinds checks which operation kinds each inbox accepts, and that unrelated
+// TestEachInboxAcceptsItsKinds checks which operation kinds each inbox accepts, and that unrelated
 // fields are dropped.
-func TestEachDeskTakesItsKinds(t *testing.T) {
+func TestEachInboxAcceptsItsKinds(t *testing.T) {
 	t.Parallel()
 	how, one := fleet.Rollout{Again: true, Deadline: 1, MaxUnavailable: 1}, []string{"main1"}
 	for name, c := range map[string]struct {
@@ -73,13 +73,13 @@ func TestEachDeskTakesItsKinds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			inOffice(t, func(o *office) {
-				restartable(o)
-				for at, i := range desks() {
+			withPublisher(t, func(f *fixture) {
+				restartable(f)
+				for at, i := range inboxes() {
 					forged := c.want
 					forged.ID, forged.By, forged.Phase, forged.With, forged.Drill, forged.Part, forged.Added = "0", "root", fleet.OperationRunning, "x", "x", "x", one
 					forged.Rotation.Recipient, forged.Cluster.Choice.GiveUp, forged.Rollout.Again = "age1x", []int{1}, false
-					answer, state := o.asked(i, fleet.Submission{Request: &forged})
+					answer, state := f.asked(i, fleet.Submission{Request: &forged})
 					if (answer.Refused == "") != strings.Contains(c.at, at) {
 						t.Errorf("%s: %+v", at, answer)
 					}
@@ -87,14 +87,14 @@ func TestEachDeskTakesItsKinds(t *testing.T) {
 						continue
 					}
 					got, want := state.Operations[answer.Request], c.want
-					want.Format, want.ID, want.By, want.At, want.Phase, want.Ask = fleet.Format, answer.Request, "ann", o.state.Now, fleet.OperationPending, got.Ask
+					want.Format, want.ID, want.By, want.At, want.Phase, want.Ask = fleet.Format, answer.Request, "ann", f.state.Now, fleet.OperationPending, got.Ask
 					if want.Kind == fleet.OperationRollout {
 						want.Before, want.Marks = got.Before, got.Marks
 					}
 					if diff := cmp.Diff(want, got); diff != "" {
 						t.Errorf("%s: %s", at, diff)
 					}
-					if reported := o.list(o.Keys.Event(answer.Audit)); len(reported) != 1 || !strings.Contains(string(reported[0].Value), `"operations":["`+got.ID) {
+					if reported := f.list(f.Keys.Event(answer.Audit)); len(reported) != 1 || !strings.Contains(string(reported[0].Value), `"operations":["`+got.ID) {
 						t.Errorf("%s: the audit log received %v", at, reported)
 					}
 				}
@@ -103,9 +103,9 @@ func TestEachDeskTakesItsKinds(t *testing.T) {
 	}
 }
 
-func restartable(o *office) {
-	for node := range o.state.Reports {
-		o.report(node, func(r *fleet.ReportRecord) { r.Report.HTTP = "10.0.0.1:6480" })
+func restartable(f *fixture) {
+	for node := range f.state.Reports {
+		f.report(node, func(r *fleet.ReportRecord) { r.Report.HTTP = "10.0.0.1:6480" })
 	}
 }
 
@@ -136,23 +136,23 @@ func TestTheSettingsOfAGroupsAdmin(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			for _, byGroup := range []bool{false, true} {
-				inOffice(t, func(o *office) {
+				withPublisher(t, func(f *fixture) {
 					stored, _ := records.SpecOf(assesstest.Fleet, nil)
 					stored.ByGroup = byGroup
-					first, err := stored.Change(*o.state.Spec, "first")
-					if _, failed := first.Write(t.Context(), o.Client); err != nil || failed != nil {
+					first, err := stored.Change(*f.state.Spec, "first")
+					if _, failed := first.Write(t.Context(), f.Client); err != nil || failed != nil {
 						t.Fatal(err, failed)
 					}
-					want := o.state.Spec.Spec.WithDefaults()
+					want := f.state.Spec.Spec.WithDefaults()
 					s := fleet.SubmittedSettings{Was: want.Groups[0], Next: want.Groups[0]}
 					c.edit(&s)
 					ask := fleet.Submission{Request: &fleet.Operation{Kind: fleet.OperationSettings, Groups: []string{"main1"}}, Settings: &s}
 					for _, at := range []string{"fleet", "operator"} {
-						if answer, _ := o.asked(desks()[at], ask); answer.Refused == "" {
+						if answer, _ := f.asked(inboxes()[at], ask); answer.Refused == "" {
 							t.Errorf("%s: %+v", at, answer)
 						}
 					}
-					answer, state := o.asked(desks()["admin"], ask)
+					answer, state := f.asked(inboxes()["admin"], ask)
 					if answer.Refused == "" {
 						want.Groups[0] = s.Next
 					}
@@ -175,10 +175,10 @@ func TestAPasswordIsSealedForItsGroup(t *testing.T) {
 	other, err4 := secret.EncryptForGroup(key.Recipient(), "main2", password)
 	own, err5 := secret.EncryptForGroup(key.Recipient(), "main1", password)
 	errtest.Must(t, errors.Join(err, err2, err3, err4, err5))
-	inOffice(t, func(o *office) {
-		o.Key = key
+	withPublisher(t, func(f *fixture) {
+		f.Key = key
 		for _, sealed := range []string{plain, other, own} {
-			answer, state := o.asked(desks()["admin"], fleet.Submission{Request: &fleet.Operation{Kind: fleet.OperationRotate, Groups: []string{"main1"}, Rotation: fleet.Rotation{Sealed: sealed}}})
+			answer, state := f.asked(inboxes()["admin"], fleet.Submission{Request: &fleet.Operation{Kind: fleet.OperationRotate, Groups: []string{"main1"}, Rotation: fleet.Rotation{Sealed: sealed}}})
 			got, _ := key.Decrypt(state.Operations[answer.Request].Rotation.Sealed, "")
 			if (answer.Refused == "") != (sealed == own) || got.Equal(password) != (sealed == own) {
 				t.Errorf("its own: %t; %+v", sealed == own, answer)

@@ -34,22 +34,22 @@ func Collector(
 	return func(ctx context.Context, s metrics.Samples) {
 		ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 		defer cancel()
-		p, err := now(ctx)
+		snap, err := now(ctx)
 		if err != nil {
-			p = &snapshot.Snapshot{}
+			snap = &snapshot.Snapshot{}
 		}
 		s = s.With("fleet", fleet, "coordinator", coordinator)
 		for _, report := range more {
 			report(s)
 		}
-		age := time.Since(p.AsOf)
+		age := time.Since(snap.AsOf)
 		s.Flag("redfleet_consul_up", "1 if Consul responded within the last 7 seconds. Otherwise the fleet metrics are omitted.", age < maxSnapshotAge)
-		if !p.AsOf.IsZero() {
+		if !snap.AsOf.IsZero() {
 			s.Gauge("redfleet_picture_age_seconds", "Time since Consul last confirmed the cached fleet state.", age.Seconds())
 		}
 		if age < maxSnapshotAge {
-			writeFleet(s, coordinator, p)
-			writeConsul(s, p.Consul)
+			writeFleet(s, coordinator, snap)
+			writeConsul(s, snap.Consul)
 		}
 	}
 }
@@ -65,10 +65,10 @@ func writeConsul(s metrics.Samples, h *fleet.ConsulHealth) {
 	}
 }
 
-func writeFleet(s metrics.Samples, coordinator string, p *snapshot.Snapshot) {
-	state := p.State
+func writeFleet(s metrics.Samples, coordinator string, snap *snapshot.Snapshot) {
+	state := snap.State
 	s.Flag("redfleet_coordinator_leads", "1 if this coordinator is the leader.", state.Leader != nil && *state.Leader == coordinator)
-	for _, a := range p.Groups {
+	for _, a := range snap.Groups {
 		writeGroup(s.With("group", a.Name), state, a)
 	}
 	for _, node := range state.KnownNodes() {
@@ -85,12 +85,12 @@ func writeFleet(s metrics.Samples, coordinator string, p *snapshot.Snapshot) {
 			s.Flag("redfleet_operation_paused", "1 if the operation is paused.", op.Paused != "")
 		}
 	}
-	for _, t := range assess.Problems(state, p.Groups) {
+	for _, problem := range assess.Problems(state, snap.Groups) {
 		manual := ""
-		if t.ByHand {
+		if problem.ByHand {
 			manual = "true"
 		}
-		s.With("trouble", string(t.Kind), "group", t.Group, "node", t.Node, "unit", t.Unit, "operation", t.Operation, "proxy", t.Proxy, "by_hand", manual).
+		s.With("trouble", string(problem.Kind), "group", problem.Group, "node", problem.Node, "unit", problem.Unit, "operation", problem.Operation, "proxy", problem.Proxy, "by_hand", manual).
 			Gauge("redfleet_trouble", "1 for each problem that no operation or drain explains and that needs an operator if it persists.", 1)
 	}
 }

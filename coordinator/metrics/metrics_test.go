@@ -76,7 +76,7 @@ func TestAnOldSnapshotIsNotReported(t *testing.T) {
 		t.Error(text)
 	}
 	if text := scrape(t, lostN3(), 0, context.DeadlineExceeded); text != "redfleet_consul_up 0\n" {
-		t.Errorf("without a picture: %s", text)
+		t.Errorf("without a snapshot: %s", text)
 	}
 }
 

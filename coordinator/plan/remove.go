@@ -32,7 +32,7 @@ func Leaving(state fleet.State) map[string]fleet.Operation {
 // the spec.
 func (p *Plan) takeDown(goals map[string]*fleet.Goal, state fleet.State, name string, op fleet.Operation) {
 	rec, recorded := state.Groups[name]
-	var messages []string
+	var stopped []string
 	all := true
 	for _, node := range nodes(state.Goals) {
 		for _, inst := range state.Goals[node].Instances {
@@ -46,15 +46,15 @@ func (p *Plan) takeDown(goals map[string]*fleet.Goal, state fleet.State, name st
 				all = false
 			default:
 				inst.Assigned, inst.Removed, inst.Seed, inst.Forget = fleet.Held, true, nil, ""
-				messages = append(messages, node)
+				stopped = append(stopped, node)
 			}
 			add(goals, node, inst)
 		}
 	}
-	if !recorded || !all || len(messages) == 0 || op.Kind != fleet.OperationRemove || rec.Members != nil && rec.Members.Request == op.ID {
+	if !recorded || !all || len(stopped) == 0 || op.Kind != fleet.OperationRemove || rec.Members != nil && rec.Members.Request == op.ID {
 		return
 	}
-	m := fleet.Membership{Request: op.ID, Change: 1, Retired: slices.Compact(messages)}
+	m := fleet.Membership{Request: op.ID, Change: 1, Retired: slices.Compact(stopped)}
 	if rec.Members != nil {
 		m.Change += rec.Members.Change
 	}

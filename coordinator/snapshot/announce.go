@@ -22,7 +22,7 @@ const (
 // announcements returns the prefix of the coordinators' locks. No receiver's name contains a dot.
 func announcements(k fleet.Keys) string { return k.Receivers() + ".coordinators/" }
 
-// Announce lists a coordinator in Picture.Coordinators until ctx is done. It writes only when it starts and stops; in
+// Announce lists a coordinator in Snapshot.Coordinators until ctx is done. It writes only when it starts and stops; in
 // between, it renews a session.
 func Announce(ctx context.Context, client *consul.Client, fleetName, name string) {
 	key := announcements(fleet.KeysOf(fleetName)) + name

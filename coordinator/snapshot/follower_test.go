@@ -38,7 +38,7 @@ func TestNoStaleSnapshotAfterIdleTime(t *testing.T) {
 			time.Sleep(5 * f.idleInterval)
 			p, err := f.Now(ctx)
 			if err != nil || p.State.Control == nil || p.State.Control.FleetID != id {
-				t.Fatalf("the picture lacks the %s write: %+v, %v", id, p, err)
+				t.Fatalf("the snapshot lacks the %s write: %+v, %v", id, p, err)
 			}
 		}
 	})

@@ -91,7 +91,7 @@ func TestWhatHalts(t *testing.T) {
 	}
 	for name, tc := range map[string]struct {
 		soaks, waits bool
-		trouble      func(*fixture)
+		fault        func(*fixture)
 		why          string
 	}{
 		"it is cut off": {false, true, func(f *fixture) { f.Dead["n2"] = true }, "timed out after 1m: there is no report for the server on n2;"},
@@ -112,7 +112,7 @@ func TestWhatHalts(t *testing.T) {
 			if tc.soaks {
 				f.phase(id, fleet.OperationSoak)
 			}
-			tc.trouble(f)
+			tc.fault(f)
 			if took := f.halts(id, tc.why); tc.waits && took != deadline || !tc.waits && took > 2*startTakes {
 				t.Errorf("it took %s", took)
 			}
@@ -221,9 +221,9 @@ func TestWhoIsLeftIll(t *testing.T) {
 		}
 	}
 	for name, tc := range map[string]struct {
-		starts  int
-		trouble func(*fixture)
-		want    []string
+		starts int
+		fault  func(*fixture)
+		want   []string
 	}{
 		"it has its turn, and is offline":  {1, func(f *fixture) { f.Dead["n2"] = true }, []string{"n2"}},
 		"the one before is offline":        {2, func(f *fixture) { f.Dead["n2"] = true }, []string{"n3"}},
@@ -234,7 +234,7 @@ func TestWhoIsLeftIll(t *testing.T) {
 			f := newFixture(t)
 			f.ask(threads("2"), nil)
 			f.until("the starts", func() bool { return len(f.starts) == tc.starts })
-			tc.trouble(f)
+			tc.fault(f)
 			f.Report()
 			f.agents()
 			f.ask(threads("3"), nil)
