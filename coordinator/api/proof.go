@@ -38,7 +38,8 @@ func (s *Server) limitWithoutProof(r *http.Request, c caller) (caller, error) {
 			return c, nil
 		}
 	}
-	if c.unproven = s.checkProof(r); c.unproven == nil {
+	c.unproven = s.checkProof(r)
+	if c.unproven == nil {
 		return c, nil
 	}
 	limit := func(role rbac.Role) rbac.Role {

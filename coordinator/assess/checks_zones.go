@@ -71,8 +71,11 @@ func (v *view) zoneRisk() string {
 // awaits a module counts too, or this check would block the rollout that loads it.
 func (v *view) canServeAsMaster(m *member) bool {
 	r := m.inst.Redis
-	return m == v.master || r.Role == fleet.RoleReplica && r.Master == v.master.addr && r.Link == "up" &&
-		(r.ReplicaPriority > 0 || r.AwaitsModules)
+	if m == v.master {
+		return true
+	}
+	inSync := r.Role == fleet.RoleReplica && r.Master == v.master.addr && r.Link == "up"
+	return inSync && (r.ReplicaPriority > 0 || r.AwaitsModules)
 }
 
 func (v *view) zonesOf(members []*member) []string {

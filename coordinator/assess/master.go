@@ -112,7 +112,9 @@ func (v *view) switchesOver(op fleet.Operation) bool {
 		return false
 	}
 	age := v.fleetState.Now.Sub(op.Since)
-	return op.Phase == fleet.OperationRunning && age < switchoverGrace || op.Phase == fleet.OperationDone && !op.Refused && age < roleChangeGrace
+	running := op.Phase == fleet.OperationRunning && age < switchoverGrace
+	justSucceeded := op.Phase == fleet.OperationDone && !op.Refused && age < roleChangeGrace
+	return running || justSucceeded
 }
 
 // roleChangeGrace is how long a switchover excuses inconsistent roles.
@@ -127,8 +129,10 @@ func (v *view) explainSwitchover() string {
 	for _, op := range v.fleetState.Operations {
 		// A drill's switchover can complete before the old master's agent reports it.
 		unreported := op.Drill != "" && op.Phase == fleet.OperationDone && !op.Refused && len(v.claims) != 0
-		begun := op.Kind == fleet.OperationFailover && (op.Phase == fleet.OperationRunning || unreported) && slices.Contains(op.Groups, v.g.Name) && v.fleetState.Now.Sub(op.Since) < roleChangeGrace
-		if begun && slices.ContainsFunc(live(v.servers), func(m *member) bool { return m.node == op.Node }) {
+		ofGroup := op.Kind == fleet.OperationFailover && slices.Contains(op.Groups, v.g.Name)
+		begun := ofGroup && (op.Phase == fleet.OperationRunning || unreported)
+		recent := v.fleetState.Now.Sub(op.Since) < roleChangeGrace
+		if begun && recent && slices.ContainsFunc(live(v.servers), func(m *member) bool { return m.node == op.Node }) {
 			return fmt.Sprintf("a switchover from %s is in progress.", op.Node)
 		}
 	}

@@ -34,7 +34,8 @@ func (v *view) explainUnknownMaster() string {
 	}
 	var last *member
 	for _, m := range v.servers {
-		if len(v.shards) == 0 && m.unknown && m.rec.Alive && m.inst.Redis.Role == fleet.RoleMaster && (last == nil || m.reportedAfter(last)) {
+		wasMaster := len(v.shards) == 0 && m.unknown && m.rec.Alive && m.inst.Redis.Role == fleet.RoleMaster
+		if wasMaster && (last == nil || m.reportedAfter(last)) {
 			last = m
 		}
 	}

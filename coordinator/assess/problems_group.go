@@ -86,7 +86,8 @@ func (g *group) quorumLost() (out []Problem) {
 
 // isJoining reports whether i is being added and has not run yet.
 func (g *group) isJoining(i *health.Instance) bool {
-	return g.work.open && health.IsOnline(g.state, i.Node) && (i.Report == nil || i.Report.State == fleet.Absent || i.Report.State == fleet.Prepared)
+	notStarted := i.Report == nil || i.Report.State == fleet.Absent || i.Report.State == fleet.Prepared
+	return g.work.open && health.IsOnline(g.state, i.Node) && notStarted
 }
 
 // storage returns persistence and memory problems, which nothing else explains.

@@ -15,7 +15,8 @@ func (v *view) updatedEngineWarnings() (warnings []string) {
 	}
 	servers := filter(live(v.servers), func(m *member) bool {
 		installed, running := v.engineOn(m.node), m.inst.Redis.Version
-		return m.inst.DeletedBinary || m.inst.Under == "" && installed != "" && running != "" && installed != running
+		otherVersion := installed != "" && running != "" && installed != running
+		return m.inst.DeletedBinary || m.inst.Under == "" && otherVersion
 	})
 	sentinels := filter(live(v.sentinels), func(m *member) bool { return m.inst.DeletedBinary })
 	warn := func(members []*member, kind, advice string) {

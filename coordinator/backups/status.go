@@ -86,7 +86,8 @@ func (st *statusTracker) update(f facts, log *backup.LogState, now time.Time) (_
 	}
 	quiet := backups
 	quiet.Error, quiet.LogUntil = was.Error, was.LogUntil
-	if reflect.DeepEqual(backups, was) || reflect.DeepEqual(quiet, was) && cause == st.cause && backups.LogUntil.IsZero() == was.LogUntil.IsZero() && now.Sub(st.writtenAt) < recordInterval {
+	minorChange := reflect.DeepEqual(quiet, was) && cause == st.cause && backups.LogUntil.IsZero() == was.LogUntil.IsZero()
+	if reflect.DeepEqual(backups, was) || minorChange && now.Sub(st.writtenAt) < recordInterval {
 		return nil, events
 	}
 	st.written, st.writtenAt, st.cause = backups, now, cause

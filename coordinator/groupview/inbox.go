@@ -135,8 +135,9 @@ func (p *Publisher) processSubmission(ctx context.Context, state fleet.State, in
 	}
 	s := submission{inbox: inbox, entry: e, state: state}
 	s.Submission, err = records.Decode[fleet.Submission](key, e.Value)
+	tooLarge := len(e.Value) > maxFleetSubmissionBytes || inbox.Group != "" && len(e.Value) > maxSubmissionBytes
 	switch {
-	case err != nil || s.Term != p.Held.Session() || len(e.Value) > maxFleetSubmissionBytes || inbox.Group != "" && len(e.Value) > maxSubmissionBytes:
+	case err != nil || s.Term != p.Held.Session() || tooLarge:
 		err = p.write(ctx, LabelTake, []consul.Op{consul.DeleteCAS(key, e.Index)})
 	case s.Hold != nil:
 		err = p.applyHold(ctx, s)

@@ -125,7 +125,9 @@ func failoverOf(state fleet.State, op, asked fleet.Operation) (fleet.Operation, 
 			}
 		}
 	}
-	if !fleet.ValidName(op.Node) && (op.Node != "" || len(op.Cluster.Shards) == 0) || op.To != "" && !fleet.ValidName(op.To) {
+	namesMaster := fleet.ValidName(op.Node) || op.Node == "" && len(op.Cluster.Shards) > 0
+	validTarget := op.To == "" || fleet.ValidName(op.To)
+	if !namesMaster || !validTarget {
 		return op, errors.New("the request does not specify which master to move, or has an invalid node name")
 	}
 	return op, nil

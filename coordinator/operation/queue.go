@@ -124,8 +124,9 @@ func (k Kinds) blockerOf(state fleet.State, op fleet.Operation, open []fleet.Ope
 		return other.Kind == op.Kind && Begun(other) && touches(other, op)
 	})
 	for _, other := range open {
-		passed := other.Halted || k.overtakesPaused(op, other) || other.Comparing() && k.isBrief(op) ||
-			followsRepair && Begun(other) && other.Kind != op.Kind && !k.isBrief(other)
+		yieldsToBrief := other.Comparing() && k.isBrief(op)
+		awaitsRepair := followsRepair && Begun(other) && other.Kind != op.Kind && !k.isBrief(other)
+		passed := other.Halted || k.overtakesPaused(op, other) || yieldsToBrief || awaitsRepair
 		if other.ID != op.ID && !passed && touches(other, op) && k.goesFirst(state, other, op) {
 			return &other
 		}

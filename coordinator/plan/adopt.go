@@ -79,7 +79,8 @@ func withMoved(state fleet.State, rec fleet.Group, p *Plan) fleet.Group {
 	changed := false
 	for i, was := range marks.Instances {
 		if !was.From.Moved && slices.ContainsFunc(state.Reports[was.Node].Report.Instances, func(in fleet.InstanceReport) bool {
-			return in.GroupID == rec.ID && in.Kind == was.Kind && (rec.Cluster == nil || in.Addr.Port == was.Addr.Port) && in.Moved && in.State == fleet.Running
+			same := in.GroupID == rec.ID && in.Kind == was.Kind && (rec.Cluster == nil || in.Addr.Port == was.Addr.Port)
+			return same && in.Moved && in.State == fleet.Running
 		}) {
 			marks.Instances[i].From.Moved, changed = true, true
 		}

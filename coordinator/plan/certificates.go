@@ -34,7 +34,8 @@ func turnOf(state fleet.State, g *fleet.InstanceGoal) (node string) {
 			return ""
 		}
 		had := state.InstanceGoal(m.Node, g.Group, fleet.KindSentinel)
-		if seen.Certificate.Due && seen.Certificate.Problem == "" && (node == "" || had != nil && had.Recertify) {
+		hasTurn := had != nil && had.Recertify
+		if seen.Certificate.Due && seen.Certificate.Problem == "" && (node == "" || hasTurn) {
 			node = m.Node
 		}
 	}
@@ -53,7 +54,7 @@ func withTLS(state fleet.State, g fleet.GroupSpec, rec fleet.Group, p *Plan) fle
 	was := rec.TLS
 	for _, node := range nodes(state.Reports) {
 		for _, i := range state.Reports[node].Report.Instances {
-			if i.TLS = i.TLS; i.GroupID != rec.ID || i.TLS.Step <= rec.TLS.Step {
+			if i.GroupID != rec.ID || i.TLS.Step <= rec.TLS.Step {
 				continue
 			}
 			deployed := DeployedSpec(state, g, rec)

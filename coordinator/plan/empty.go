@@ -35,7 +35,8 @@ func allowEmptyStart(goals map[string]*fleet.Goal, state fleet.State, rec fleet.
 	}
 	for key, files := range found {
 		start := files.underWay
-		if start == nil && (files.requested || allowed && files.allEmpty && files.waiting != fleet.Addr{}) {
+		automatic := allowed && files.allEmpty && files.waiting != fleet.Addr{}
+		if start == nil && (files.requested || automatic) {
 			start = &fleet.EmptyStart{Master: files.waiting, AllShards: allEmpty}
 		}
 		for _, g := range shards[key] {

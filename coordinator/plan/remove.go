@@ -51,7 +51,8 @@ func (p *Plan) takeDown(goals map[string]*fleet.Goal, state fleet.State, name st
 			add(goals, node, inst)
 		}
 	}
-	if !recorded || !all || len(stopped) == 0 || op.Kind != fleet.OperationRemove || rec.Members != nil && rec.Members.Request == op.ID {
+	alreadyRetired := rec.Members != nil && rec.Members.Request == op.ID
+	if !recorded || !all || len(stopped) == 0 || op.Kind != fleet.OperationRemove || alreadyRetired {
 		return
 	}
 	m := fleet.Membership{Request: op.ID, Change: 1, Retired: slices.Compact(stopped)}

@@ -118,7 +118,8 @@ func layoutChange(g fleet.InstanceGoal) int {
 func (m merger) offered(match func(fleet.InstanceGoal) bool) (goals []fleet.Goal) {
 	for _, node := range slices.Sorted(maps.Keys(m.offers)) {
 		g := m.offers[node].Goal
-		if g.Instances = slices.DeleteFunc(slices.Clone(g.Instances), func(i fleet.InstanceGoal) bool { return !match(i) }); len(g.Instances) > 0 {
+		g.Instances = slices.DeleteFunc(slices.Clone(g.Instances), func(i fleet.InstanceGoal) bool { return !match(i) })
+		if len(g.Instances) > 0 {
 			goals = append(goals, g)
 		}
 	}

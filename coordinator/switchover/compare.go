@@ -76,7 +76,8 @@ func Compare(ctx context.Context, effects effect.Runner, servers shards.Servers,
 		if err == nil && result.Hot > 0 && result.Differing+result.Oversized == 0 {
 			result, err = compareShard(ctx, effects, servers, s, o, longPause)
 		}
-		if result.Differing > 0 || result.Uncompared > 0 && r.NeedsProof() || err != nil && !r.Urgent {
+		lacksProof := result.Uncompared > 0 && r.NeedsProof()
+		if result.Differing > 0 || lacksProof || err != nil && !r.Urgent {
 			return result, err
 		}
 		unproven, failed = cmp.Or(unproven, result), cmp.Or(failed, err)

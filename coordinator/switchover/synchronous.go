@@ -43,7 +43,8 @@ func (r *run) stepDown(ctx context.Context) error {
 	case master.Node == r.o.Master.Node:
 		return fmt.Errorf("%w: no replica took over, so %s is the master again; check their agents", ErrUnchanged, master.Node)
 	}
-	if r.out.To = master; err == nil { // otherwise the old master may have crashed before it was detached
+	r.out.To = master
+	if err == nil { // otherwise the old master may have crashed before it was detached
 		r.out.ReplID = replID
 	}
 	return r.finish(ctx)

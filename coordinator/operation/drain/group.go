@@ -129,7 +129,8 @@ func (g group) disturbedBy(op fleet.Operation) bool {
 		learning := slices.ContainsFunc(g.a.Checks, func(c fleet.Check) bool {
 			return !c.OK && (c.Name == sentinel.CheckPeers || c.Name == sentinel.CheckReplicas)
 		})
-		return op.Paused == "" && (op.Kind == fleet.OperationFailover || op.Kind == fleet.OperationReplace || op.Kind == fleet.OperationReshape && learning)
+		changesMembers := op.Kind == fleet.OperationReplace || op.Kind == fleet.OperationReshape && learning
+		return op.Paused == "" && (op.Kind == fleet.OperationFailover || changesMembers)
 	}
 	s := g.state.Groups[g.name].Settings
 	awaits := op.Paused == "" && s != nil && s.Rolling != nil && len(s.Rolling.Awaited) > 0

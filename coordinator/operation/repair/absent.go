@@ -140,12 +140,12 @@ func (f finder) mayStand(id string, unknown fleet.Slots) bool {
 
 // nonMembers finds reachable non-members, which the agents do not remove.
 func (f finder) nonMembers() (found []Finding) {
-	var messages []string
+	seen := map[string]bool{}
 	for _, n := range f.others() {
-		if f.shardOf(n.ID).Number != 0 || n.Failing || n.NoAddr || slices.Contains(f.Layout.Retired, n.ID) || slices.Contains(messages, n.ID) {
+		if f.shardOf(n.ID).Number != 0 || n.Failing || n.NoAddr || slices.Contains(f.Layout.Retired, n.ID) || seen[n.ID] {
 			continue
 		}
-		messages = append(messages, n.ID)
+		seen[n.ID] = true
 		out := Finding{What: fmt.Sprintf("%s at %s is reachable but is not a member of this cluster", f.name(n.ID), n.Addr)}
 		if slices.Contains(f.choice.Forget, n.ID) {
 			out.Repair, out.Acts = "removed it from all node tables", []Act{{Deed: Retire, From: n.ID}}

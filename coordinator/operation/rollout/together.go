@@ -86,7 +86,8 @@ func runWindow(state fleet.State, op fleet.Operation, o operation.Options, win f
 			return operation.Compare(r), true
 		}
 		why = cmp.Or(why, unproven)
-		if open && why == "" && len(asks) < operation.AtOnce && (!asked || last.Refused && state.Now.Sub(last.Since) >= restartDelay) {
+		mayAsk := !asked || last.Refused && state.Now.Sub(last.Since) >= restartDelay
+		if open && why == "" && len(asks) < operation.AtOnce && mayAsk {
 			ask := g.failover(o, a.Master.Node)
 			ask.Part = op.ID
 			asks = append(asks, ask)

@@ -61,7 +61,8 @@ func offers(state fleet.State, o operation.Options) (found []offer) {
 	return slices.DeleteFunc(found, func(kept offer) bool {
 		id := state.Groups[kept.Group].ID
 		member := slices.ContainsFunc(state.Goals[kept.node].Instances, func(g fleet.InstanceGoal) bool { return g.GroupID == id && g.Assigned == fleet.Running })
-		return !member || kept.GroupID != id || (len(kept.KeyNodes) > 0 || hasNodeKey(state, kept.node)) && !o.Secrets.Signed(kept.Secret)
+		needsSignature := len(kept.KeyNodes) > 0 || hasNodeKey(state, kept.node)
+		return !member || kept.GroupID != id || needsSignature && !o.Secrets.Signed(kept.Secret)
 	})
 }
 

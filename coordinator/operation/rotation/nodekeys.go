@@ -45,7 +45,8 @@ func KeyNodes(state fleet.State, group string) []string {
 func Unready(state fleet.State, nodes []string) (groups []string) {
 	for _, i := range health.AllMembers(state) {
 		rec := state.Groups[i.Goal.Group]
-		if slices.Contains(nodes, i.Node) && !state.Reports[i.Node].Report.OwnKey && (!slices.Contains(rec.KeyNodes, i.Node) || i.Last.SecretVersion < rec.CredentialsVersion) {
+		ready := slices.Contains(rec.KeyNodes, i.Node) && i.Last.SecretVersion >= rec.CredentialsVersion
+		if slices.Contains(nodes, i.Node) && !state.Reports[i.Node].Report.OwnKey && !ready {
 			groups = append(groups, i.Goal.Group)
 		}
 	}

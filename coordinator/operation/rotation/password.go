@@ -161,7 +161,8 @@ func phaseOf(sec fleet.Secret) fleet.OperationPhase {
 // earlierRotations returns the running rotations of the same kind and the same password or key.
 func earlierRotations(state fleet.State, kind fleet.OperationKind, groups []string, user string) []fleet.Operation {
 	return slices.DeleteFunc(operation.Open(state), func(op fleet.Operation) bool {
-		return op.Kind != kind || !operation.Begun(op) || kind != fleet.OperationRekey && !slices.Equal(op.Groups, groups) || op.Rotation.User != user
+		sameGroups := kind == fleet.OperationRekey || slices.Equal(op.Groups, groups)
+		return op.Kind != kind || !operation.Begun(op) || !sameGroups || op.Rotation.User != user
 	})
 }
 

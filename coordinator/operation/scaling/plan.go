@@ -107,7 +107,9 @@ func (v view) plan(want fleet.GroupSpec, request string, leave []int) Plan {
 func (v view) needsRebalance(l *fleet.Layout) bool {
 	owners := v.owners()
 	for _, s := range l.Shards {
-		if was, had := v.rec.Cluster.Shard(s.Number); !had || was.Leaves && !s.Leaves || s.Leaves && len(owners[s.Number]) > 0 {
+		was, had := v.rec.Cluster.Shard(s.Number)
+		returns, givesUpSlots := was.Leaves && !s.Leaves, s.Leaves && len(owners[s.Number]) > 0
+		if !had || returns || givesUpSlots {
 			return true
 		}
 	}

@@ -31,7 +31,8 @@ func (re reconnects) into(op fleet.Operation) []fleet.Operation {
 // for a switchover. At the stage switched, every instance has to see its peers' plaintext ports: their withdrawal in the
 // next stage is what closes the plaintext bus links.
 func (re reconnects) due(state fleet.State, rec fleet.Group, to fleet.TLSStage) bool {
-	return rec.Cluster != nil && re.Done[rec.Name] != rec.TLS.Step && (to == stage(rec.TLS) || to == fleet.TLSOn) && !turnsBack(health.Members(state, rec.Name), rec)
+	pending := rec.Cluster != nil && re.Done[rec.Name] != rec.TLS.Step
+	return pending && (to == stage(rec.TLS) || to == fleet.TLSOn) && !turnsBack(health.Members(state, rec.Name), rec)
 }
 
 // run starts or follows the job of one cluster. It is not retried: links that stay down are a fault that the checks report.

@@ -86,7 +86,9 @@ func holdIfIncomplete(c Case) (Decision, bool) {
 	var last ServerView
 	for _, s := range c.Servers {
 		comparable := slices.ContainsFunc(c.Copies.Answers, func(a newest.Answer) bool { return !a.Partial && c.Copies.serverOn(a.Node) == s.Addr })
-		if s.Role == fleet.RoleReplica && s.LinkDownFor < 0 && (s.Keys > 0 || s.Loading) && s.ReplID != c.Self.Lineage && !comparable {
+		neverLinked := s.Role == fleet.RoleReplica && s.LinkDownFor < 0
+		hasOtherData := (s.Keys > 0 || s.Loading) && s.ReplID != c.Self.Lineage
+		if neverLinked && hasOtherData && !comparable {
 			others, last = append(others, s.Addr), s
 		}
 	}

@@ -126,7 +126,8 @@ func asMaster(a Answer, r PositionRecord, s Stopped, intact bool) Answer {
 	if savedUnderNewID {
 		a.Term = Term{r.Last().Term.Epoch, r.Last().Term.Count + 1}
 	}
-	if a.Complete = intact && r.Master && !lostPower; a.Complete {
+	a.Complete = intact && r.Master && !lostPower
+	if a.Complete {
 		a.Offset += r.unsampledPings(s.Files, s.Sentinels)
 	}
 	return a

@@ -26,7 +26,8 @@ func ShortenStored(value string, limit int) string {
 	if !ok || len(value) <= limit {
 		return value
 	}
-	if a.Tail = ""; len(a.Stored()) > limit {
+	a.Tail = ""
+	if len(a.Stored()) > limit {
 		a.Remembers, a.Counts = nil, false
 	}
 	return a.Stored()

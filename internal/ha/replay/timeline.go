@@ -176,7 +176,9 @@ func (t *timeline) failure(before marks) {
 		return
 	}
 	t.gone = after.where(func(m mark) bool {
-		return m == proof || m.Word == fleet.MarkUnanswered && m.Of == t.From || m.Word == fleet.MarkLinkLost && m.To == t.From && proof.At.Sub(m.At) < stale
+		unanswered := m.Word == fleet.MarkUnanswered && m.Of == t.From
+		linkLost := m.Word == fleet.MarkLinkLost && m.To == t.From && proof.At.Sub(m.At) < stale
+		return m == proof || unanswered || linkLost
 	}).first()
 	if t.gone.At.Sub(sign.At) < stale {
 		t.sign = sign

@@ -206,7 +206,11 @@ func SentinelEpoch(s fleet.Site) int { return s.Epoch*1_000_000 + s.Turn*1_000 }
 // with the most keys if all servers have restarted.
 func Furthest(all []fleet.SiteData) (best int) {
 	for i, d := range all {
-		if b := all[best]; d.Silent >= 0 && (b.Silent < 0 || d.Silent < b.Silent) || d.Silent < 0 && b.Silent < 0 && cmp.Or(cmp.Compare(d.Keys, b.Keys), cmp.Compare(d.Offset, b.Offset)) > 0 {
+		b := all[best]
+		heardLater := d.Silent >= 0 && (b.Silent < 0 || d.Silent < b.Silent)
+		neitherHeard := d.Silent < 0 && b.Silent < 0
+		hasMore := cmp.Or(cmp.Compare(d.Keys, b.Keys), cmp.Compare(d.Offset, b.Offset)) > 0
+		if heardLater || neitherHeard && hasMore {
 			best = i
 		}
 	}

@@ -79,7 +79,8 @@ func (l Lost) whyBusy(state fleet.State) string {
 		affected := op.Node == l.Node || slices.ContainsFunc(l.Groups, func(g fleet.GroupSpec) bool {
 			return op.Into == g.Name || slices.Contains(op.Groups, g.Name)
 		})
-		if op.Kind == fleet.OperationReplace || op.Code == fleet.CodeAutoReplace || affected && (stopped || !op.Rotates()) {
+		replaces := op.Kind == fleet.OperationReplace || op.Code == fleet.CodeAutoReplace
+		if replaces || affected && (stopped || !op.Rotates()) {
 			return fmt.Sprintf("operation %s (%s) has not finished; see redfleet operations", op.ID, op.Kind)
 		}
 	}

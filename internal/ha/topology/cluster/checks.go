@@ -96,7 +96,12 @@ func masterlessShards(g health.Group) []health.Shard {
 		return i.Report != nil && (i.Report.State == fleet.Running || i.Report.State == fleet.Held)
 	}
 	return slices.DeleteFunc(slices.Clone(g.Shards), func(s health.Shard) bool {
-		return s.Master != nil || len(s.Begins) == 0 && !slices.ContainsFunc(s.Servers, started) || s.Leaves && len(health.Live(s.Servers)) == len(s.Servers)
+		if s.Master != nil {
+			return true
+		}
+		notStarted := len(s.Begins) == 0 && !slices.ContainsFunc(s.Servers, started)
+		leavesIntact := s.Leaves && len(health.Live(s.Servers)) == len(s.Servers)
+		return notStarted || leavesIntact
 	})
 }
 

@@ -161,7 +161,9 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 			"or put a backup there as dump.rdb; to continue without any of its keys, see redfleet status", shard.Number))
 	}
 	own, leaders := c.Copies.Own(), c.Copies.Leaders()
-	complete := own.Complete && !c.Self.Rebooted || (own.Unrecorded || len(c.Copies.Voters) == 0) && c.Self.HasData && !c.Self.Volatile && !c.Self.Rebooted
+	noPosition := own.Unrecorded || len(c.Copies.Voters) == 0
+	hasDurableData := c.Self.HasData && !c.Self.Volatile
+	complete := !c.Self.Rebooted && (own.Complete || noPosition && hasDurableData)
 	if len(c.Cluster.Own.Open()) > 0 && complete && !failed(c) {
 		return fence.Start("open-slots", fleet.Addr{}, "it stopped during a slot move; its files have all keys and the state of the "+
 			"move, which a replica may lack")

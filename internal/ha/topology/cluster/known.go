@@ -137,8 +137,8 @@ func tookOver(c fence.Case, n nodesconf.Node) bool {
 	view, _ := viewOf(c.Cluster.Peers, n.ID)
 	replaced, _ := view.Node(was.ID)
 	afterwards := replaced.Epoch >= was.Epoch && replaced.Epoch > n.Epoch && len(replaced.Slots) == 0
-	return n.ID != was.ID && shard.Has(n.ID) && len(n.Slots.Common(was.Slots)) > 0 &&
-		(afterwards || !outranked && (promoted || n.Epoch == was.Epoch))
+	tookItsSlots := n.ID != was.ID && shard.Has(n.ID) && len(n.Slots.Common(was.Slots)) > 0
+	return tookItsSlots && (afterwards || !outranked && (promoted || n.Epoch == was.Epoch))
 }
 
 func viewOf(views []nodesconf.View, id string) (nodesconf.View, bool) {
