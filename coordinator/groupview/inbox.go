@@ -137,7 +137,7 @@ func (p *Publisher) processSubmission(ctx context.Context, state fleet.State, in
 	s.Submission, err = records.Decode[fleet.Submission](key, e.Value)
 	tooLarge := len(e.Value) > maxFleetSubmissionBytes || inbox.Group != "" && len(e.Value) > maxSubmissionBytes
 	switch {
-	case err != nil || s.Term != p.Held.Session() || tooLarge:
+	case err != nil, s.Request == nil && s.Hold == nil, s.Term != p.Held.Session(), tooLarge:
 		err = p.write(ctx, LabelTake, []consul.Op{consul.DeleteCAS(key, e.Index)})
 	case s.Hold != nil:
 		err = p.applyHold(ctx, s)
@@ -169,9 +169,6 @@ func (p *Publisher) writeReceipt(s submission, a fleet.Receipt, ops []consul.Op,
 	value, err := records.Encode(a)
 	if err != nil {
 		return err
-	}
-	if s.Request == nil && s.Hold == nil { // clients that predate roles collect no receipt
-		return write(append(ops, consul.CheckIndex(s.entry.Key, s.entry.Index), consul.Delete(s.entry.Key)))
 	}
 	if err = write(append(ops, consul.CAS(s.entry.Key, value, s.entry.Index))); err == nil {
 		p.answered[s.entry.Key] = s.state.Now

@@ -110,6 +110,23 @@ func (f *fixture) put(ops ...consul.Op) {
 	}
 }
 
+// failover returns the submission of a switchover.
+func (f *fixture) failover(group, from string) []byte {
+	f.t.Helper()
+	op := fleet.Operation{Kind: fleet.OperationFailover, Groups: []string{group}, Node: from}
+	value, err := records.Encode(fleet.Submission{Format: fleet.Format, Term: f.Held.Session(), Request: &op})
+	errtest.Must(f.t, err)
+	return value
+}
+
+// unanswered returns the entries in the inbox of main1 that are not receipts.
+func (f *fixture) unanswered() []consul.Entry {
+	return slices.DeleteFunc(f.list(f.Keys.Submission("main1", "")), func(e consul.Entry) bool {
+		receipt, err := records.Decode[fleet.Receipt](e.Key, e.Value)
+		return err == nil && (receipt.Request != "" || receipt.Refused != "")
+	})
+}
+
 // sameVerdict checks that the per-group and fleet records yield the same assessment.
 func (f *fixture) sameVerdict(group string) fleet.Assessment {
 	f.t.Helper()
@@ -341,7 +358,7 @@ func TestOneGroupsRecordsDelayNoOthers(t *testing.T) {
 	} {
 		withPublisher(t, func(f *fixture) {
 			c.harm(f)
-			f.put(consul.Set(f.Keys.Submission("main2", ulid.Make().String()), []byte(`{"format":1,"from":"m2n1","term":"`+f.Held.Session()+`"}`)))
+			f.put(consul.Set(f.Keys.Submission("main2", ulid.Make().String()), f.failover("main2", "m2n1")))
 			if err := f.try(); (err != nil) != c.fails || len(f.list(f.Keys.Operations())) != 1 {
 				t.Errorf("%s: %v; %d requests", name, err, len(f.list(f.Keys.Operations())))
 			}
@@ -376,22 +393,25 @@ func TestADirectoryIsNeverEmpty(t *testing.T) {
 }
 
 // TestRequestsInGroupRecords checks that a submission becomes exactly one failover of its own group,
-// or is discarded.
+// or is refused or discarded.
 func TestRequestsInGroupRecords(t *testing.T) {
 	t.Parallel()
 	const id = "7ZZZZZZZZZZZZZZZZZZZZZZZZZ"
+	request := func(fields string) string { return `"request":{"kind":"failover","groups":["main1"],` + fields + `}` }
+	valid := request(`"node":"m1n1","force":["drift"],"within":"2h"`)
 	for name, c := range map[string]struct {
 		id, ask string
 		created bool
 	}{
-		"a failover":                    {id, `"from":"m1n1","by":"ann","force":["drift"],"within":"2h"`, true},
-		"for another group":             {id, `"from":"m1n1","by":"ann","force":["drift"],"within":"2h","groups":["main2"],"kind":"remove-group"`, true},
-		"of an earlier term":            {id, `"from":"m1n1","term":"other"`, false},
-		"without a node":                {id, `"by":"ann"`, false},
-		"too long":                      {id, `"from":"m1n1","by":"` + strings.Repeat("x", maxSubmissionBytes) + `"`, false},
+		"a failover":                    {id, valid + `,"by":"ann"`, true},
+		"for another group":             {id, strings.Replace(valid, "main1", "main2", 1), false},
+		"of an earlier term":            {id, valid + `,"term":"other"`, false},
+		"without a node":                {id, request(`"within":"2h"`), false},
+		"without a request":             {id, `"by":"ann"`, false},
+		"too long":                      {id, valid + `,"by":"` + strings.Repeat("x", maxSubmissionBytes) + `"`, false},
 		"no record":                     {id, `]`, false},
-		"no id":                         {"next", `"from":"m1n1"`, false},
-		"with what is no text or check": {id, `"from":"m1n1","by":"a\nnn\u001b","force":["drift","<>"],"within":"1h"`, true},
+		"no id":                         {"next", valid, false},
+		"with what is no text or check": {id, request(`"node":"m1n1","force":["drift","<>"],"within":"1h"`) + `,"by":"a\nnn\u001b"`, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -412,7 +432,7 @@ func TestRequestsInGroupRecords(t *testing.T) {
 				if diff := cmp.Diff(want, got); diff != "" {
 					t.Error(diff)
 				}
-				if left := f.list(f.Keys.Submission("main1", "")); len(left) > 0 {
+				if left := f.unanswered(); len(left) > 0 {
 					t.Errorf("%s is left", left[0].Key)
 				}
 			})
@@ -426,13 +446,13 @@ func TestOneAskAtATime(t *testing.T) {
 	t.Parallel()
 	withPublisher(t, func(f *fixture) {
 		ask := func(id string) consul.Op {
-			return consul.Set(f.Keys.Submission("main1", id), []byte(`{"format":1,"from":"m1n1","term":"`+f.Held.Session()+`"}`))
+			return consul.Set(f.Keys.Submission("main1", id), f.failover("main1", "m1n1"))
 		}
 		work := func(requests, waiting int) {
 			t.Helper()
 			f.work()
 			f.state.Operations = records.StateOf(assesstest.Fleet, f.list(f.Keys.Prefix()), f.state.Now).Operations
-			if left := f.list(f.Keys.Submission("main1", "")); len(f.state.Operations) != requests || len(left) != waiting {
+			if left := f.unanswered(); len(f.state.Operations) != requests || len(left) != waiting {
 				t.Fatalf("%d requests and %d asks, want %d and %d", len(f.state.Operations), len(left), requests, waiting)
 			}
 		}
@@ -465,14 +485,15 @@ func TestPublisherIsInterrupted(t *testing.T) {
 				return nil
 			}
 			f.put(consul.Set(f.Keys.GroupView("gone"), nil),
-				consul.Set(f.Keys.Submission("main1", ulid.Make().String()), []byte(`{"format":1,"from":"m1n1","term":"`+f.Held.Session()+`"}`)))
+				consul.Set(f.Keys.Submission("main1", ulid.Make().String()), f.failover("main1", "m1n1")))
 			if cut = f.try() != nil; !cut && nth != 9 {
 				t.Errorf("there are %d points to cut it at, want 8", nth-1)
 			}
 			f.cut = nil
 			f.work()
 			f.sameVerdict("main1")
-			if keys, requests := len(f.indexes()), len(f.list(f.Keys.Operations())); keys != 7 || requests != 1 {
+			receipts := len(f.list(f.Keys.Submission("main1", ""))) - len(f.unanswered())
+			if keys, requests := len(f.indexes())-receipts, len(f.list(f.Keys.Operations())); keys != 7 || requests != 1 {
 				t.Errorf("cut at %d: %d keys under the prefixes, %d requests", nth, keys, requests)
 			}
 		})

@@ -47,10 +47,7 @@ func knownGate(g fleet.Gate) bool { return slices.Contains(fleet.Gates(), g) }
 // requestOf builds an operation from an untrusted submission, copying only the fields that inbox i
 // allows. The coordinator assigns id, because IDs order operations across groups.
 func requestOf(state fleet.State, i fleet.Inbox, ask fleet.Submission, id string) (fleet.Operation, error) {
-	asked := fleet.Operation{Kind: fleet.OperationFailover, Groups: []string{i.Group}, Node: ask.From, To: ask.To, Force: ask.Force, Within: ask.Within}
-	if ask.Request != nil {
-		asked = *ask.Request
-	}
+	asked := *ask.Request
 	op := operation.New(id, printable(ask.By, maxNameRunes), state.Now, asked.Kind, slices.Compact(slices.Sorted(slices.Values(asked.Groups))))
 	if err := checkScope(state, i, op); err != nil {
 		return op, err
