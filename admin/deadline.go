@@ -36,7 +36,7 @@ func (s *Session) WithTimeout(
 	})
 }
 
-// withOperationTimeout is like withTimeout. Progress does not prolong the wait for an operation with a fixed deadline,
+// withOperationTimeout is like WithTimeout. Progress does not prolong the wait for an operation with a fixed deadline,
 // such as a switchover, which must be withdrawn if it does not start in time.
 func (s *Session) withOperationTimeout(
 	ctx context.Context, timeout time.Duration, op fleet.Operation,

@@ -39,7 +39,7 @@ func (s *Session) Edit(ctx context.Context) (*Editor, error) {
 	return e, nil
 }
 
-// EditAfter is like edit, but returns invalid, the result of validating the request, if that is not nil.
+// EditAfter is like Edit, but returns invalid, the result of validating the request, if that is not nil.
 func (s *Session) EditAfter(ctx context.Context, invalid error) (*Editor, error) {
 	if invalid != nil {
 		return nil, invalid
@@ -88,7 +88,7 @@ func (e *Editor) Write(ctx context.Context, rec fleet.SpecRecord, operations ...
 	return e.WriteIf(ctx, rec, nil, operations...)
 }
 
-// WriteIf is like write, but also requires checks to pass.
+// WriteIf is like Write, but also requires checks to pass.
 func (e *Editor) WriteIf(ctx context.Context, rec fleet.SpecRecord, checks []consul.Op, operations ...fleet.Operation) error {
 	ops, capacity := checks, min(maxPreviousBytes, maxWriteBytes-e.Stored.Size())
 	for _, op := range operations {
@@ -132,7 +132,8 @@ func (e *Editor) Put(ctx context.Context, rec fleet.SpecRecord, along ...consul.
 	if err != nil {
 		return err
 	}
-	if err := revisions.Record(ctx, e.Session.Consul, e.Stored.Record.Spec, revisions.Revision{At: time.Now(), By: e.Session.Caller.Name, Command: e.Action, Spec: rec.Spec}, index); err != nil {
+	revision := revisions.Revision{At: time.Now(), By: e.Session.Caller.Name, Command: e.Action, Spec: rec.Spec}
+	if err := revisions.Record(ctx, e.Session.Consul, e.Stored.Record.Spec, revision, index); err != nil {
 		renew := ""
 		if errors.Is(err, consul.ErrDenied) {
 			renew = "; `redfleet init --consul ADDRESS` shows how to update the policies"
@@ -145,9 +146,11 @@ func (e *Editor) Put(ctx context.Context, rec fleet.SpecRecord, along ...consul.
 // revisionLength provides 50 random bits and keeps an index of 10,000 parts below 300 KB.
 const revisionLength = 10
 
+// ServingSecret reads the encrypted secret of a group, which must be serving.
 func (e *Editor) ServingSecret(ctx context.Context, group string) (fleet.Secret, error) {
 	if _, named := e.Records.Spec.Spec.Group(group); !named {
-		return fleet.Secret{}, Usagef("fleet %q has no group %q%s", e.Session.Fleet, group, DidYouMean(group, slices.Sorted(maps.Keys(e.Records.Groups))))
+		return fleet.Secret{}, Usagef("fleet %q has no group %q%s", e.Session.Fleet, group,
+			DidYouMean(group, slices.Sorted(maps.Keys(e.Records.Groups))))
 	}
 	if e.Records.Groups[group].Phase != fleet.PhaseServing {
 		return fleet.Secret{}, fmt.Errorf("nothing was changed: group %q is not serving yet; see: redfleet status", group)

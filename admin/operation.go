@@ -20,6 +20,7 @@ import (
 // StartTimeout is how long the coordinator has to accept a submission, or to start a switchover before it runs locally.
 const StartTimeout = 10 * time.Second
 
+// NewOperation returns an operation of the caller that is not submitted yet.
 func (s *Session) NewOperation(kind fleet.OperationKind, groups []string) fleet.Operation {
 	return operation.New(ulid.Make().String(), s.Caller.Name, time.Now(), kind, groups)
 }
@@ -68,6 +69,7 @@ func (s *Session) RunOperation(ctx context.Context, state State, op fleet.Operat
 	return s.AwaitOrWithdraw(ctx, op, timeout, func(op fleet.Operation) bool { return op.Waits != "" })
 }
 
+// RequireLeader returns an error if the fleet is known to have no leader.
 func RequireLeader(state State) error {
 	if IsLeaderless(state.Records) {
 		return WithCode(ExitUnreachable, errors.New("no coordinator is leader, and this command requires one; "+
@@ -85,8 +87,13 @@ const NoLeader = "no coordinator is leader; start one so that pending work can c
 // PhaseTest is a condition on the state of an operation.
 type PhaseTest func(fleet.Operation) bool
 
-func IsDone(op fleet.Operation) bool    { return op.Phase == fleet.OperationDone }
-func IsOpen(op fleet.Operation) bool    { return !IsDone(op) }
+// IsDone reports whether op has ended, with any outcome.
+func IsDone(op fleet.Operation) bool { return op.Phase == fleet.OperationDone }
+
+// IsOpen is the opposite of IsDone.
+func IsOpen(op fleet.Operation) bool { return !IsDone(op) }
+
+// IsStarted reports whether op is no longer pending.
 func IsStarted(op fleet.Operation) bool { return op.Phase != fleet.OperationPending }
 
 // Await reports an operation's progress until it is done. A refusal or halt is returned as the error instead.
@@ -94,11 +101,14 @@ func (s *Session) Await(ctx context.Context, op fleet.Operation, timeout time.Du
 	return s.Follow(ctx, op, timeout, func(op fleet.Operation) bool { return !op.Refused && !op.Halted }, IsDone)
 }
 
+// ErrWithdrawn means that AwaitOrWithdraw has withdrawn the operation.
 var ErrWithdrawn = errors.New("no coordinator started the operation, so it was withdrawn; nothing was changed")
 
 // AwaitOrWithdraw waits for op. It withdraws an operation that has not started in time, so that masters do not move
 // unexpectedly later.
-func (s *Session) AwaitOrWithdraw(ctx context.Context, op fleet.Operation, timeout time.Duration, report PhaseTest) (fleet.Operation, error) {
+func (s *Session) AwaitOrWithdraw(
+	ctx context.Context, op fleet.Operation, timeout time.Duration, report PhaseTest,
+) (fleet.Operation, error) {
 	op, err := s.Follow(ctx, op, timeout, report, IsDone)
 	if !IsStarted(op) && s.Withdraw(ctx, op) == nil {
 		return op, WithCode(ExitUnreachable, ErrWithdrawn)
@@ -107,7 +117,9 @@ func (s *Session) AwaitOrWithdraw(ctx context.Context, op fleet.Operation, timeo
 }
 
 // Follow waits until an operation is done, halts or satisfies enough. It reports each new state that satisfies report.
-func (s *Session) Follow(ctx context.Context, op fleet.Operation, timeout time.Duration, report, enough PhaseTest) (fleet.Operation, error) {
+func (s *Session) Follow(
+	ctx context.Context, op fleet.Operation, timeout time.Duration, report, enough PhaseTest,
+) (fleet.Operation, error) {
 	// The timeout of a switchover is for its start and its recovery, and not for the comparison before it.
 	extends := s.UsesDefault("timeout") || op.Kind == fleet.OperationFailover || op.Kind == fleet.OperationShardFailover
 	for {
@@ -120,7 +132,7 @@ func (s *Session) Follow(ctx context.Context, op fleet.Operation, timeout time.D
 	}
 }
 
-// followOnce is follow with a single timeout. It calls comparing when it sees that a leader compares replicas for op.
+// followOnce is Follow with a single timeout. It calls comparing when it sees that a leader compares replicas for op.
 func (s *Session) followOnce(
 	ctx context.Context, op fleet.Operation, timeout time.Duration, report, enough PhaseTest, comparing func(),
 ) (fleet.Operation, error) {

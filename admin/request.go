@@ -18,6 +18,7 @@ type Waiting struct {
 	Timeout time.Duration `flag:"timeout" default:"15m" help:"maximum time to wait with --wait"`
 }
 
+// Validate returns a usage error unless the timeout is positive.
 func (w Waiting) Validate() error {
 	if w.Timeout <= 0 {
 		return Usagef("--timeout is %s; it must be a positive duration, such as 2m", w.Timeout)

@@ -61,6 +61,7 @@ type RolloutOptions struct {
 	Notice          fleet.Duration `flag:"notice" default:"1m" help:"how far in advance to announce the --masters-together window"`
 }
 
+// Rollout returns the options as an operation stores them.
 func (o RolloutOptions) Rollout(s *Session) fleet.Rollout {
 	return fleet.Rollout{Soak: o.Soak, Deadline: o.Deadline, MaxUnavailable: o.MaxUnavailable, MaxFailures: o.MaxFailures,
 		SkipGates: o.SkipGates, MastersTogether: o.MastersTogether, Notice: o.Notice, Extend: s.UsesDefault("deadline")}
@@ -69,6 +70,7 @@ func (o RolloutOptions) Rollout(s *Session) fleet.Rollout {
 // shortestWindow allows for a few coordinator passes and one retry.
 const shortestWindow = 5 * time.Second
 
+// CheckRollout returns a usage error for an option that is out of range.
 func CheckRollout(r fleet.Rollout) error {
 	switch {
 	case r.Soak < 0:

@@ -42,6 +42,7 @@ func (s *Session) End(err *error) {
 	}
 }
 
+// Connect sets Fleet and Consul.
 func (s *Session) Connect() (err error) {
 	if s.Fleet == "" {
 		if s.Fleet, err = s.Target.FleetName(); err != nil {
@@ -64,6 +65,7 @@ func (s *Session) OpenConsul() (*consul.Client, error) {
 	return s.Consul, nil
 }
 
+// Progressf reports a step or a warning.
 func (s *Session) Progressf(format string, args ...any) { s.UI.Progress(fmt.Sprintf(format, args...)) }
 
 // Confirm returns ErrNotConfirmed unless yes is set or the operator agrees.

@@ -34,6 +34,7 @@ type State struct {
 	Groups  []fleet.Assessment
 }
 
+// NewState assesses the groups in state.
 func NewState(name string, state fleet.State) State {
 	return State{Name: name, Records: state, Groups: assess.Fleet(state)}
 }
@@ -107,6 +108,7 @@ func (s State) Only(group string) State {
 	return s
 }
 
+// IsCluster reports whether the spec has a cluster of that name.
 func (s State) IsCluster(group string) bool {
 	if s.Records.Spec == nil {
 		return false
@@ -197,7 +199,8 @@ func (s *Session) SealingKey(ctx context.Context, now fleet.State) (secret.Key, 
 	if now.Control != nil && now.Control.Recipient == key.Recipient() {
 		return key, nil
 	}
-	return secret.Key{}, fmt.Errorf("the key belongs to fleet %q, not %q: pass the right key with --key, or correct the fleet name", key.Fleet(), s.Fleet)
+	return secret.Key{}, fmt.Errorf("the key belongs to fleet %q, not %q: pass the right key with --key, "+
+		"or correct the fleet name", key.Fleet(), s.Fleet)
 }
 
 // RecordEvent records a change to a group's data as an event, and so in the audit log, even if ctx is
@@ -274,6 +277,7 @@ func (s *Session) BeginCopy(ctx context.Context, kind fleet.OperationKind, group
 	}, nil
 }
 
+// OpenClusterJobs returns a runner for jobs on a cluster's servers. It needs the fleet key.
 func (s *Session) OpenClusterJobs(ctx context.Context, now fleet.State, group string) (*clusterjobs.Runner, error) {
 	key, err := s.Target.FleetKey(ctx)
 	if err != nil {
@@ -295,6 +299,7 @@ func (s *Session) OpenClusterJobs(ctx context.Context, now fleet.State, group st
 		HasModules: clusterjobs.HasModules(now, group)}), nil
 }
 
+// SpecOf returns the spec of the named fleet, or an error that says why there is none.
 func SpecOf(name string, state fleet.State) (*fleet.Spec, error) {
 	if state.Spec != nil {
 		return &state.Spec.Spec, nil

@@ -58,6 +58,7 @@ func (Unattended) Show(Preview) error { return nil }
 // Confirm returns false.
 func (Unattended) Confirm(context.Context, Question) bool { return false }
 
+// ShowWarnings reports each line as a warning.
 func (s *Session) ShowWarnings(lines []string) {
 	for _, line := range lines {
 		s.Progressf("warning: %s", line)

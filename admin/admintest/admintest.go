@@ -22,13 +22,16 @@ type Recorder struct {
 	Questions []admin.Question
 }
 
+// Progress adds text to Steps.
 func (r *Recorder) Progress(text string) { r.Steps = append(r.Steps, text) }
 
+// Show adds p to Previews.
 func (r *Recorder) Show(p admin.Preview) error {
 	r.Previews = append(r.Previews, p)
 	return nil
 }
 
+// Confirm adds q to Questions, and returns Answer.
 func (r *Recorder) Confirm(_ context.Context, q admin.Question) bool {
 	r.Questions = append(r.Questions, q)
 	return r.Answer
@@ -41,16 +44,19 @@ type Site struct {
 	Keys   fleet.Keys
 }
 
+// NewSite returns a site without records.
 func NewSite(t *testing.T) *Site {
 	t.Helper()
 	_, client := devconsultest.Connect(t, devconsul.Options{})
 	return &Site{T: t, Consul: client, Keys: fleet.KeysOf("shop")}
 }
 
+// Client returns a client of the user "ann".
 func (s *Site) Client() *admin.Client {
 	return &admin.Client{Target: admin.Fleet{Name: "shop", Client: s.Consul}, Caller: admin.Caller{Name: "ann"}}
 }
 
+// Session returns a connected session that belongs to no command.
 func (s *Site) Session() *admin.Session {
 	s.T.Helper()
 	session := s.Client().Begin("", admin.Unattended{})
@@ -58,6 +64,7 @@ func (s *Site) Session() *admin.Session {
 	return session
 }
 
+// Editor reads the fleet for a change.
 func (s *Site) Editor() *admin.Editor {
 	s.T.Helper()
 	e, err := s.Session().Edit(s.T.Context())
@@ -65,6 +72,7 @@ func (s *Site) Editor() *admin.Editor {
 	return e
 }
 
+// Put stores a record.
 func (s *Site) Put(key string, record any) {
 	s.T.Helper()
 	value, err := records.Encode(record)
@@ -74,6 +82,7 @@ func (s *Site) Put(key string, record any) {
 	}
 }
 
+// Spec returns the stored spec, which must exist.
 func (s *Site) Spec() fleet.SpecRecord {
 	s.T.Helper()
 	entry, found, err := s.Consul.Get(s.T.Context(), s.Keys.Spec())
@@ -85,6 +94,7 @@ func (s *Site) Spec() fleet.SpecRecord {
 	return rec
 }
 
+// ShopRecord returns a spec with the group "main" on three nodes.
 func ShopRecord() fleet.SpecRecord {
 	return fleet.SpecRecord{Format: fleet.Format, Spec: fleet.Spec{
 		Fleet:  fleet.FleetSpec{Name: "shop"},
@@ -92,8 +102,10 @@ func ShopRecord() fleet.SpecRecord {
 	}.WithDefaults()}
 }
 
+// StoreSpec stores ShopRecord.
 func StoreSpec(s *Site) { s.Put(s.Keys.Spec(), ShopRecord()) }
 
+// StoreServingGroup stores a record of the group "main" with its master on n1.
 func StoreServingGroup(s *Site) {
 	s.Put(s.Keys.Group("main"), fleet.Group{Format: fleet.Format, ID: "g", Name: "main", Topology: fleet.Sentinel,
 		Decision: fleet.Decision{Node: "n1", Reason: "first by name"}, Phase: fleet.PhaseServing})

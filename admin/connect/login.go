@@ -17,7 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// LoginRequest is the request of [Session.Login].
+// LoginRequest is the request of [FindLogin].
 type LoginRequest struct {
 	Group    string `arg:"group,optional"`
 	User     string `flag:"user" help:"log in as the ACL user <NAME> instead of default"`

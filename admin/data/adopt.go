@@ -72,7 +72,8 @@ func (r AdoptRequest) check() error {
 	case r.Server != "" && err != nil:
 		return admin.Usagef("--server is %q; use the address and port of a server, such as 10.0.0.11:7000", r.Server)
 	case r.LeaveShared && (len(r.PasswordFiles) > 0 || r.MasterName != "" || r.SentinelPort != 0):
-		return admin.Usagef("--leave-shared is a separate step after adoption; it cannot be combined with --password-file, --master-name or --sentinel-port")
+		return admin.Usagef("--leave-shared is a separate step after adoption; " +
+			"it cannot be combined with --password-file, --master-name or --sentinel-port")
 	case r.ClientKey != "" && r.ClientCert == "":
 		return admin.Usagef("--client-key requires --client-cert")
 	case r.IgnoreClients && !r.LeaveShared:
@@ -80,8 +81,9 @@ func (r AdoptRequest) check() error {
 	case r.SentinelPort < 0 || r.SentinelPort > 65535:
 		return admin.Usagef("--sentinel-port is %d; use a valid port, such as 26400", r.SentinelPort)
 	case !r.DryRun && !r.LeaveShared && len(r.PasswordFiles) == 0 && !r.NoPassword:
-		return admin.Usagef("--password-file is missing: the group keeps its password, which is stored encrypted with the fleet key; for a " +
-			"preview, use --dry-run; for servers without a password, use --allow-no-password")
+		return admin.Usagef("--password-file is missing: the group keeps its password, " +
+			"which is stored encrypted with the fleet key; " +
+			"for a preview, use --dry-run; for servers without a password, use --allow-no-password")
 	}
 	return r.Validate()
 }

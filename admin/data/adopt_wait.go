@@ -49,8 +49,9 @@ func (a *adopter) await(ctx context.Context, asked []fleet.Operation) error {
 		case finished:
 			return nil
 		case time.Now().After(until):
-			return admin.WithCode(admin.ExitUnreachable, fmt.Errorf("the adoption has not completed after %s and continues in the background; "+
-				"see: redfleet operations", a.Timeout))
+			return admin.WithCode(admin.ExitUnreachable,
+				fmt.Errorf("the adoption has not completed after %s and continues in the background; "+
+					"see: redfleet operations", a.Timeout))
 		}
 		if ctxtime.Sleep(ctx, adoptPollInterval) != nil {
 			return admin.WithCode(admin.ExitUnreachable,

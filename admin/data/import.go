@@ -76,8 +76,9 @@ func Import(ctx context.Context, c *admin.Client, r ImportRequest, ui admin.UI) 
 		return outcome, admin.Usagef("--move-proxies needs a running group as the source, not a file")
 	}
 	if isFile {
-		outcome.Restored, err = runRestore(ctx, s, RestoreRequest{BackupLocation: BackupLocation{Group: r.Group, Environment: r.Environment},
-			Inputs: []string{r.From}, Overwrite: r.Overwrite, Console: r.Console})
+		outcome.Restored, err = runRestore(ctx, s,
+			RestoreRequest{BackupLocation: BackupLocation{Group: r.Group, Environment: r.Environment},
+				Inputs: []string{r.From}, Overwrite: r.Overwrite, Console: r.Console})
 		return outcome, err
 	}
 	from, err := r.source()
@@ -102,11 +103,12 @@ func Import(ctx context.Context, c *admin.Client, r ImportRequest, ui admin.UI) 
 
 func importKeys(ctx context.Context, s *admin.Session, r ImportRequest, g admin.LiveGroup, from importer.From) (importer.Result, error) {
 	group, begun := g.Spec.Name, false
-	o := importer.Options{From: from, To: g.Servers, Overwrite: r.Overwrite != "", Progress: s.UI.Progress, Begun: func(ctx context.Context) error {
-		err := s.RecordEvent(ctx, group, "import started", "from "+from.String())
-		begun = err == nil
-		return err
-	}}
+	o := importer.Options{From: from, To: g.Servers, Overwrite: r.Overwrite != "", Progress: s.UI.Progress,
+		Begun: func(ctx context.Context) error {
+			err := s.RecordEvent(ctx, group, "import started", "from "+from.String())
+			begun = err == nil
+			return err
+		}}
 	defer collectLessOften()()
 	o.DeferRewrites, o.DownAfter = true, downAfter(g.Spec)
 	if r.CutOver {

@@ -73,7 +73,8 @@ func Recover(ctx context.Context, c *admin.Client, r RecoverRequest, ui admin.UI
 	}
 	doc.Written = true
 	if o.Spec == nil {
-		s.Progressf("backup settings cannot be recovered from agents: if your spec has [group.backup], apply it again, or no backups will run")
+		s.Progressf("backup settings cannot be recovered from agents: if your spec has [group.backup], " +
+			"apply it again, or no backups will run")
 	}
 	return &doc, nil
 }

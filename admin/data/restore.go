@@ -149,8 +149,9 @@ func runRestore(ctx context.Context, s *admin.Session, request RestoreRequest) (
 	}
 	result.Result = &done
 	if differing := done.Compared.Differing(); differing > 0 {
-		return result, admin.WithCode(admin.ExitCheckFailed, fmt.Errorf("the restore completed, but clients wrote to the group meanwhile (keys that "+
-			"differ: %d); for an exact copy of the backup, stop the clients and restore with --overwrite %s", differing, r.Group))
+		return result, admin.WithCode(admin.ExitCheckFailed,
+			fmt.Errorf("the restore completed, but clients wrote to the group meanwhile (keys that "+
+				"differ: %d); for an exact copy of the backup, stop the clients and restore with --overwrite %s", differing, r.Group))
 	}
 	return result, nil
 }
@@ -264,8 +265,9 @@ func (r *restoreRun) ensureGroup(ctx context.Context, like fleet.GroupSpec) erro
 }
 
 func overwriteError(err error, group string) error {
-	return admin.WithCode(admin.ExitPending, fmt.Errorf("nothing was changed: %w; confirm with --overwrite %s, or restore into a new group: "+
-		"redfleet restore NEW --of %s --nodes …", err, group, group))
+	return admin.WithCode(admin.ExitPending,
+		fmt.Errorf("nothing was changed: %w; confirm with --overwrite %s, or restore into a new group: "+
+			"redfleet restore NEW --of %s --nodes …", err, group, group))
 }
 
 // downAfter returns how long a master of the group may be silent before it is replaced, or 0 if it never is.

@@ -19,6 +19,7 @@ import (
 )
 
 const (
+	// MaxClients is the most clients that a sample ranks.
 	MaxClients = 1000
 	// sampleTimeout bounds the whole sample, and samplePoll is the time between two checks for the proxies' answers.
 	sampleTimeout, samplePoll = 5 * time.Second, 100 * time.Millisecond
@@ -85,6 +86,7 @@ func Clients(ctx context.Context, c *admin.Client, r ClientsRequest, ui admin.UI
 	return list, err
 }
 
+// SampleClients samples the traffic of a group at its servers and proxies, and ranks the count busiest clients.
 func SampleClients(ctx context.Context, s *admin.Session, g admin.LiveGroup, count int) (*ClientList, traffic.Samples, error) {
 	group := g.Record.Name
 	s.Progressf("sampling the traffic of group %s for %s", group, traffic.ProxyWindow)
@@ -131,7 +133,9 @@ func SampleClients(ctx context.Context, s *admin.Session, g admin.LiveGroup, cou
 
 // listThroughAgents describes the servers that failed, and replaces their samples with their agents' lists of
 // connections if possible. With TLS, a server at maxclients gives no reason, so it tries this after any failure.
-func listThroughAgents(ctx context.Context, s *admin.Session, g admin.LiveGroup, samples []traffic.ServerSample, failures []error) []MissingClients {
+func listThroughAgents(
+	ctx context.Context, s *admin.Session, g admin.LiveGroup, samples []traffic.ServerSample, failures []error,
+) []MissingClients {
 	ctx, cancel := context.WithTimeout(ctx, topTimeout)
 	defer cancel()
 	members, _ := serversOf(g.Only(g.Record.Name))

@@ -21,7 +21,7 @@ func ConsulHealth(ctx context.Context, s *admin.Session) *fleet.ConsulHealth {
 	return h
 }
 
-// followConsulHealth keeps the result of consulHealth current until stop is called.
+// followConsulHealth keeps the result of ConsulHealth current until stop is called.
 func followConsulHealth(ctx context.Context, s *admin.Session) (latest func() *fleet.ConsulHealth, stop func()) {
 	var h atomic.Pointer[fleet.ConsulHealth]
 	if s.IsGroupScoped() {

@@ -20,7 +20,7 @@ func WarnOfEngineBugs(s *admin.Session, state fleet.State, groups ...string) {
 	}
 }
 
-// WarnOfEngineBugsOn is warnOfEngineBugs for the groups that have a master on node.
+// WarnOfEngineBugsOn is WarnOfEngineBugs for the groups that have a master on node.
 func WarnOfEngineBugsOn(s *admin.Session, state fleet.State, node string) {
 	var groups []string
 	for _, in := range state.Reports[node].Report.Instances {

@@ -28,7 +28,8 @@ func TestMoment(t *testing.T) {
 		"2026-01-01 03:04:05.678": "01-01 03:04:05", "2026-01-01T03:04:05Z": "01-01 04:04:05", "2026-01-01 03:04": "01-01 03:04:00", "yesterday": "01-01 00:00:00", "25:00": "",
 	} {
 		got, err := parseTime("--at", text, now)
-		if want == "" && admin.ExitCode(err) != admin.ExitUsage || want != "" && (err != nil || got.In(now.Location()).Format("01-02 15:04:05") != want) {
+		if want == "" && admin.ExitCode(err) != admin.ExitUsage ||
+			want != "" && (err != nil || got.In(now.Location()).Format("01-02 15:04:05") != want) {
 			t.Errorf("%q is %s (%v), want %q", text, got, err, want)
 		}
 	}

@@ -66,7 +66,8 @@ func ShowSlowLog(ctx context.Context, c *admin.Client, r SlowLogRequest, ui admi
 	if err := queries.Wait(); err != nil && !slices.Contains(failures, nil) {
 		return nil, fmt.Errorf("no server of group %q returned its slow log: %w", r.Group, err)
 	}
-	log := &SlowLog{Fleet: s.Fleet, Group: r.Group, Entries: append([]stats.SlowEntry{}, stats.Newest(slices.Concat(entries...), r.Count)...)}
+	log := &SlowLog{Fleet: s.Fleet, Group: r.Group,
+		Entries: append([]stats.SlowEntry{}, stats.Newest(slices.Concat(entries...), r.Count)...)}
 	markProxyHosts(log.Entries, proxiesToSample(g.State, r.Group))
 	for i, err := range failures {
 		if err != nil {

@@ -145,7 +145,9 @@ var errVerified = errors.New("all checks pass")
 const startupGrace = 10 * time.Second
 
 // AwaitChecks watches the fleet, starting from first, until the checks pass or ctx is done, and returns the last result.
-func AwaitChecks(ctx context.Context, s *admin.Session, first admin.State, daemons bool, groups ...string) (v fleetstatus.Verdict, err error) {
+func AwaitChecks(
+	ctx context.Context, s *admin.Session, first admin.State, daemons bool, groups ...string,
+) (v fleetstatus.Verdict, err error) {
 	var last []string
 	began := time.Now()
 	err = s.Watch(ctx, first, func(state admin.State) error {

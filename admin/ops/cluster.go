@@ -337,7 +337,9 @@ func ClusterRebalance(ctx context.Context, c *admin.Client, r ClusterRebalanceRe
 
 // measureSlots measures all masters concurrently with the same method: the engines' counters if every
 // master has them, otherwise sampling.
-func measureSlots(ctx context.Context, s *admin.Session, now fleet.State, group string, load bool, sample time.Duration) (scaling.Weights, error) {
+func measureSlots(
+	ctx context.Context, s *admin.Session, now fleet.State, group string, load bool, sample time.Duration,
+) (scaling.Weights, error) {
 	key, err := s.Target.FleetKey(ctx)
 	if err != nil {
 		return nil, err

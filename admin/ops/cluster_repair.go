@@ -81,7 +81,9 @@ func ClusterRepair(ctx context.Context, c *admin.Client, r ClusterRepairRequest,
 }
 
 // runRepair requests one repair and adds its result to report.
-func runRepair(ctx context.Context, s *admin.Session, state admin.State, report *RepairResult, choice fleet.RepairChoice, wait admin.Waiting) error {
+func runRepair(
+	ctx context.Context, s *admin.Session, state admin.State, report *RepairResult, choice fleet.RepairChoice, wait admin.Waiting,
+) error {
 	op := repair.New(ulid.Make().String(), s.Caller.Name, time.Now(), report.Group, choice)
 	if !wait.Wait {
 		entry, err := s.SubmitOnly(ctx, state, op)
@@ -109,7 +111,8 @@ func (r ClusterRepairRequest) choice(state fleet.State, group string) (c fleet.R
 	for _, text := range r.Promote {
 		members := slices.DeleteFunc(l.Members(), func(s fleet.ShardMember) bool { return s.Name() != text && s.Node != text && s.ID != text })
 		if len(members) != 1 {
-			return c, nil, admin.Usagef("--promote %s matches %d instances of %s; specify one as NODE:PORT, as shown by redfleet cluster repair %[3]s", text, len(members), group)
+			return c, nil, admin.Usagef("--promote %s matches %d instances of %s; specify one as NODE:PORT, "+
+				"as shown by redfleet cluster repair %[3]s", text, len(members), group)
 		}
 		c.Promote, chosen = append(c.Promote, members[0].ID), append(chosen, "--promote "+members[0].Name())
 	}
@@ -120,7 +123,8 @@ func (r ClusterRepairRequest) choice(state fleet.State, group string) (c fleet.R
 	for _, text := range r.Forget {
 		ids := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(strangers))), func(id string) bool { return text == "" || !strings.HasPrefix(id, text) })
 		if len(ids) != 1 {
-			return c, nil, admin.Usagef("--forget %q matches the IDs of %d non-member instances; specify one, as shown by redfleet cluster repair %s", text, len(ids), group)
+			return c, nil, admin.Usagef("--forget %q matches the IDs of %d non-member instances; specify one, "+
+				"as shown by redfleet cluster repair %s", text, len(ids), group)
 		}
 		c.Forget, chosen = append(c.Forget, ids[0]), append(chosen, fmt.Sprintf("--forget %.8s", ids[0]))
 	}
@@ -170,8 +174,9 @@ func (r RepairResult) exitError(err error) error {
 	case err != nil || len(r.Left) == 0:
 		return err
 	case slices.ContainsFunc(r.Left, func(f repair.Finding) bool { return len(f.Ways) > 0 }):
-		return admin.WithCode(admin.ExitPending, fmt.Errorf("every option can lose data, so you must choose: run redfleet cluster repair %s with "+
-			"the flags of the options above", r.Group))
+		return admin.WithCode(admin.ExitPending,
+			fmt.Errorf("every option can lose data, so you must choose: run redfleet cluster repair %s with "+
+				"the flags of the options above", r.Group))
 	}
 	return fmt.Errorf("cluster %s is not fully repaired; see: redfleet status %[1]s", r.Group)
 }

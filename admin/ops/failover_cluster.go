@@ -84,15 +84,18 @@ func (f *failoverRun) switchShards(ctx context.Context) (*FailoverResult, error)
 
 // shardRequest builds the request from the flags.
 func (f *failoverRun) shardRequest(l *fleet.Layout, c shardfailover.Cluster) (fleet.Operation, error) {
-	op := shardfailover.New(ulid.Make().String(), f.s.Caller.Name, time.Now(), f.Group, slices.Compact(slices.Sorted(slices.Values(f.Shards)))...)
+	op := shardfailover.New(ulid.Make().String(), f.s.Caller.Name, time.Now(), f.Group,
+		slices.Compact(slices.Sorted(slices.Values(f.Shards)))...)
 	op.Node, op.To, op.Force, op.SkipGates = f.From, f.To, f.Force, f.SkipGates
 	switch {
 	case f.All && len(f.Shards) > 0:
 		return op, admin.Usagef("use --shard or --all, not both")
 	case !f.All && len(f.Shards) == 0 && f.From == "":
-		return op, admin.Usagef("%s is a cluster: select the masters to move with --shard N, --from NODE or --all; redfleet status %[1]s shows the shards", f.Group)
+		return op, admin.Usagef("%s is a cluster: select the masters to move with --shard N, --from NODE or --all; "+
+			"redfleet status %[1]s shows the shards", f.Group)
 	case f.To != "" && !slices.Contains(l.OccupiedNodes(), f.To):
-		return op, admin.Usagef("--to %s: group %s has no server on that node; its servers are on %s", f.To, f.Group, strings.Join(l.OccupiedNodes(), ", "))
+		return op, admin.Usagef("--to %s: group %s has no server on that node; its servers are on %s", f.To, f.Group,
+			strings.Join(l.OccupiedNodes(), ", "))
 	}
 	for _, n := range f.Shards {
 		if err := checkShardExists(l, f.Group, "shard", n); err != nil {

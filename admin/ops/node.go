@@ -175,7 +175,8 @@ func NodeRemove(ctx context.Context, c *admin.Client, r NodeRemoveRequest, ui ad
 		return nil, err
 	}
 	if r.Failover && len(p.Moves) > 0 {
-		s.Progressf("%s is the master of %s: a switchover will run first, pausing writes for about 0.3 s.", r.Node, strings.Join(p.Moves, ", "))
+		s.Progressf("%s is the master of %s: a switchover will run first, pausing writes for about 0.3 s.", r.Node,
+			strings.Join(p.Moves, ", "))
 	}
 	inspect.WarnOfEngineBugsOn(s, e.Records, r.Node)
 	if s.Confirm(ctx, r.Yes, "Continue?") != nil {
@@ -232,7 +233,9 @@ func switchLocally(ctx context.Context, e *admin.Editor, r NodeRemoveRequest, mo
 }
 
 // submitRemoval writes the spec with the operations and follows them. The result reports the first operation.
-func submitRemoval(ctx context.Context, e *admin.Editor, p replace.Plan, clusters resized, moves switchovers, r NodeRemoveRequest) (*NodeRemoval, error) {
+func submitRemoval(
+	ctx context.Context, e *admin.Editor, p replace.Plan, clusters resized, moves switchovers, r NodeRemoveRequest,
+) (*NodeRemoval, error) {
 	s, rec := e.Session, replace.NewSpec(*e.Records.Spec, p)
 	var removals []fleet.Operation
 	if len(p.Groups) > 0 {

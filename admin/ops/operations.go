@@ -61,10 +61,11 @@ func Pause(ctx context.Context, c *admin.Client, r OperationRequest, ui admin.UI
 	s := c.Begin("operations pause", ui)
 	defer s.End(&err)
 	s.AnyGroup = true
-	return entryOf(ChangeOperation(ctx, s, r.ID, "paused", &fleet.Hold{}, func(_ fleet.State, op fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
-		op, err := kinds.All().Pause(op, s.Caller.Name)
-		return op, nil, err
-	}))
+	return entryOf(ChangeOperation(ctx, s, r.ID, "paused", &fleet.Hold{},
+		func(_ fleet.State, op fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
+			op, err := kinds.All().Pause(op, s.Caller.Name)
+			return op, nil, err
+		}))
 }
 
 // Resume continues a paused or halted operation.
@@ -73,10 +74,11 @@ func Resume(ctx context.Context, c *admin.Client, r ResumeRequest, ui admin.UI) 
 	defer s.End(&err)
 	s.AnyGroup = true
 	ask := &fleet.Hold{Resume: true, SkipGates: r.SkipGates}
-	return entryOf(ChangeOperation(ctx, s, r.ID, "resumed", ask, func(_ fleet.State, op fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
-		op, err := rollout.Resume(op, r.SkipGates)
-		return op, nil, err
-	}))
+	return entryOf(ChangeOperation(ctx, s, r.ID, "resumed", ask,
+		func(_ fleet.State, op fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
+			op, err := rollout.Resume(op, r.SkipGates)
+			return op, nil, err
+		}))
 }
 
 // Abort cancels an operation that has not changed anything, and restores the previous spec. For an interrupted restore
@@ -88,14 +90,15 @@ func Abort(ctx context.Context, c *admin.Client, r OperationRequest, ui admin.UI
 }
 
 func abortOperation(ctx context.Context, s *admin.Session, id string) (fleet.Operation, error) {
-	return ChangeOperation(ctx, s, id, "aborted", nil, func(state fleet.State, op fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
-		if op.Into != "" && string(op.Result) == fleetstatus.PartialData {
-			op.Result = []byte(fleetstatus.DismissedPartialData)
-			return op, nil, nil
-		}
-		op, spec, err := kinds.All().Abort(state, op, s.Caller.Name)
-		return op, &spec, err
-	})
+	return ChangeOperation(ctx, s, id, "aborted", nil,
+		func(state fleet.State, op fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
+			if op.Into != "" && string(op.Result) == fleetstatus.PartialData {
+				op.Result = []byte(fleetstatus.DismissedPartialData)
+				return op, nil, nil
+			}
+			op, spec, err := kinds.All().Abort(state, op, s.Caller.Name)
+			return op, &spec, err
+		})
 }
 
 func entryOf(op fleet.Operation, err error) (*operation.Entry, error) {
@@ -110,7 +113,9 @@ type operationChange func(fleet.State, fleet.Operation) (fleet.Operation, *fleet
 
 // ChangeOperation applies change to an operation and records the event, retrying on conflicts. ask is the equivalent
 // submission to the coordinator, or nil if only an admin can make the change.
-func ChangeOperation(ctx context.Context, s *admin.Session, id, event string, ask *fleet.Hold, change operationChange) (fleet.Operation, error) {
+func ChangeOperation(
+	ctx context.Context, s *admin.Session, id, event string, ask *fleet.Hold, change operationChange,
+) (fleet.Operation, error) {
 	if err := s.Connect(); err != nil {
 		return fleet.Operation{}, err
 	}
@@ -155,7 +160,9 @@ func tryChange(ctx context.Context, s *admin.Session, id, event string, ask *fle
 }
 
 // writeChange writes next and its event, with check-and-set against entries.
-func writeChange(ctx context.Context, e *admin.Editor, entries []consul.Entry, next fleet.Operation, spec *fleet.SpecRecord, event fleet.Event) error {
+func writeChange(
+	ctx context.Context, e *admin.Editor, entries []consul.Entry, next fleet.Operation, spec *fleet.SpecRecord, event fleet.Event,
+) error {
 	var ops []consul.Op
 	add := func(key string, record any) error {
 		b, err := records.Encode(record)

@@ -241,7 +241,8 @@ func SiteDemote(ctx context.Context, c *admin.Client, r SiteDemoteRequest, ui ad
 	ui.Progress(p.Message)
 	d := SiteSwitch{Demote: &p}
 	if p.Discards && r.Discard == "" {
-		return pair.result(d, admin.WithCode(admin.ExitPending, fmt.Errorf("nothing was changed; use --discard %s to discard that data", r.Group)))
+		return pair.result(d, admin.WithCode(admin.ExitPending,
+			fmt.Errorf("nothing was changed; use --discard %s to discard that data", r.Group)))
 	}
 	if err := s.Confirm(ctx, r.Yes, fmt.Sprintf("Make group %s replicate from the other site?", r.Group)); err != nil {
 		return nil, err
@@ -249,7 +250,9 @@ func SiteDemote(ctx context.Context, c *admin.Client, r SiteDemoteRequest, ui ad
 	return switchSite(ctx, s, pair, d, fleet.SiteOperation{From: pair.local, To: p.To}, r.Waiting)
 }
 
-func switchSite(ctx context.Context, s *admin.Session, pair sites, d SiteSwitch, how fleet.SiteOperation, w admin.Waiting) (*SiteSwitch, error) {
+func switchSite(
+	ctx context.Context, s *admin.Session, pair sites, d SiteSwitch, how fleet.SiteOperation, w admin.Waiting,
+) (*SiteSwitch, error) {
 	op := s.NewOperation(pair.Records.Groups[pair.group].SiteOperationKind(), []string{pair.group})
 	op.Site = how
 	if !w.Wait {

@@ -108,8 +108,9 @@ func followSwitchover(ctx context.Context, s *admin.Session, request fleet.Opera
 	case !admin.IsDone(op) && request.Drill != "" && admin.IsStarted(op): // the drill's clients observe the outcome
 		return decide.Result{Warnings: []string{err.Error()}}, nil
 	case !admin.IsDone(op) && ctx.Err() != nil:
-		return decide.Result{}, admin.WithCode(admin.ExitUnreachable, errors.New("stopped waiting; the switchover continues in the background; "+
-			"see: redfleet operations"))
+		return decide.Result{}, admin.WithCode(admin.ExitUnreachable,
+			errors.New("stopped waiting; the switchover continues in the background; "+
+				"see: redfleet operations"))
 	case !admin.IsDone(op), op.Aborted, op.Gate != "":
 		return decide.Result{}, err
 	case request.To != "" && op.Result == nil: // only a coordinator can choose the target
@@ -132,7 +133,8 @@ func switchoverError(result decide.Result, err error) error {
 	case err != nil:
 		return err
 	case !result.Whole:
-		return admin.WithCode(admin.ExitUnreachable, fmt.Errorf("group %s did not become healthy within --timeout: %s", result.Group, result.Why))
+		return admin.WithCode(admin.ExitUnreachable,
+			fmt.Errorf("group %s did not become healthy within --timeout: %s", result.Group, result.Why))
 	}
 	return nil
 }

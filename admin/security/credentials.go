@@ -215,12 +215,13 @@ func CredentialsRotate(ctx context.Context, c *admin.Client, r CredentialsRotate
 
 // CredentialsFinish ends or restarts the grace period of a rotation.
 func CredentialsFinish(ctx context.Context, c *admin.Client, r RotationOptions, ui admin.UI) (*RotationResult, error) {
-	return changePassword(ctx, c.Begin("credentials finish", ui), r, func(_ *admin.Editor, sec fleet.Secret, how *fleet.Rotation) (string, error) {
-		if sec.Back {
-			return "The new password of " + how.Whose(sec.Group), nil
-		}
-		return "The old password of " + how.Whose(sec.Group), nil
-	})
+	return changePassword(ctx, c.Begin("credentials finish", ui), r,
+		func(_ *admin.Editor, sec fleet.Secret, how *fleet.Rotation) (string, error) {
+			if sec.Back {
+				return "The new password of " + how.Whose(sec.Group), nil
+			}
+			return "The old password of " + how.Whose(sec.Group), nil
+		})
 }
 
 // CredentialsRevert rolls back a rotation during its grace period.
@@ -272,7 +273,9 @@ func changePassword(ctx context.Context, s *admin.Session, o RotationOptions,
 }
 
 // rotatePassword submits op, with spec if it is not nil. It waits until op is done or its grace period starts.
-func rotatePassword(ctx context.Context, e *admin.Editor, op fleet.Operation, spec *fleet.SpecRecord, w admin.Waiting) (_ *RotationResult, err error) {
+func rotatePassword(
+	ctx context.Context, e *admin.Editor, op fleet.Operation, spec *fleet.SpecRecord, w admin.Waiting,
+) (_ *RotationResult, err error) {
 	s, how := e.Session, op.Rotation
 	if spec == nil {
 		op, err = s.Submit(ctx, op)
@@ -286,7 +289,9 @@ func rotatePassword(ctx context.Context, e *admin.Editor, op fleet.Operation, sp
 		return request.Phase == fleet.OperationGrace && request.Waits != "" && how.Grace > 0
 	}
 	if err == nil && w.Wait {
-		op, err = s.Follow(ctx, op, w.Timeout, func(request fleet.Operation) bool { return admin.IsOpen(request) && !inGrace(request) }, inGrace)
+		op, err = s.Follow(ctx, op, w.Timeout, func(request fleet.Operation) bool {
+			return admin.IsOpen(request) && !inGrace(request)
+		}, inGrace)
 	}
 	if err != nil {
 		return nil, err
@@ -298,7 +303,7 @@ func rotatePassword(ctx context.Context, e *admin.Editor, op fleet.Operation, sp
 	return result, nil
 }
 
-// writeRekey is like write, but keeps no copy of the previous spec, whose passwords the old key decrypts.
+// writeRekey is like Editor.Write, but keeps no copy of the previous spec, whose passwords the old key decrypts.
 func writeRekey(ctx context.Context, e *admin.Editor, spec fleet.SpecRecord, op fleet.Operation) error {
 	value, err := records.Encode(op)
 	if err == nil {
@@ -338,7 +343,9 @@ func editSecrets(ctx context.Context, s *admin.Session, invalid error, without [
 }
 
 // newPassword reads or generates a password and encrypts it for the same key as sec.
-func newPassword(ctx context.Context, s *admin.Session, e *admin.Editor, sec fleet.Secret, how fleet.Rotation, file string) (string, error) {
+func newPassword(
+	ctx context.Context, s *admin.Session, e *admin.Editor, sec fleet.Secret, how fleet.Rotation, file string,
+) (string, error) {
 	g, _ := e.Records.Spec.Spec.Group(sec.Group)
 	from, whose := g.Password.File, fmt.Sprintf("group %q", sec.Group)
 	if u := sec.Users.Find(how.User); u != nil {

@@ -91,7 +91,9 @@ type CertificateWaiting struct {
 }
 
 // editCertificates reads the fleet and a group that has certificates.
-func editCertificates(ctx context.Context, s *admin.Session, invalid error, group string, without []string) (*admin.Editor, fleet.Secret, error) {
+func editCertificates(
+	ctx context.Context, s *admin.Session, invalid error, group string, without []string,
+) (*admin.Editor, fleet.Secret, error) {
 	e, err := editSecrets(ctx, s, invalid, without)
 	if err != nil {
 		return nil, fleet.Secret{}, err
@@ -162,11 +164,14 @@ func TLSUseCA(ctx context.Context, c *admin.Client, r TLSUseCARequest, ui admin.
 	if err != nil {
 		return nil, fmt.Errorf("nothing was changed: %w", err)
 	}
-	question := fmt.Sprintf("Fleet %s will use this CA. Applications that do not trust it will be unable to open new connections. Continue?", s.Fleet)
+	question := fmt.Sprintf("Fleet %s will use this CA. "+
+		"Applications that do not trust it will be unable to open new connections. Continue?", s.Fleet)
 	if err := s.Confirm(ctx, r.Yes, question); err != nil {
 		return nil, err
 	}
-	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(e.Records.Groups)), func(name string) bool { return e.Records.Groups[name].Certified == nil })
+	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(e.Records.Groups)), func(name string) bool {
+		return e.Records.Groups[name].Certified == nil
+	})
 	op := s.NewOperation(fleet.OperationCertify, groups)
 	op.Certify.Authority = ca.Record
 	return changeCertificates(ctx, e, op, r.Waiting)
@@ -214,7 +219,8 @@ func TLSIssue(ctx context.Context, c *admin.Client, r TLSIssueRequest, ui admin.
 	if err := writeClient(dir, map[string]string{"key.pem": key, "cert.pem": cert.PEM, "ca.pem": sec.TLS.Authority.Chain + trust.SuppliedCA()}); err != nil {
 		return nil, fmt.Errorf("nothing was changed: %w", err)
 	}
-	s.Progressf("wrote cert.pem, key.pem and ca.pem to %s; certificate %s expires at %s UTC", dir, cert.ID, cert.Ends.UTC().Format(time.DateTime))
+	s.Progressf("wrote cert.pem, key.pem and ca.pem to %s; certificate %s expires at %s UTC", dir, cert.ID,
+		cert.Ends.UTC().Format(time.DateTime))
 	return changeCertificates(ctx, e, op, r.Waiting)
 }
 

@@ -263,7 +263,8 @@ func checkAgentVersions(p specdiff.Plan, now fleet.State) error {
 func (a *applier) warnOfOutdatedFile(ctx context.Context, next fleet.Spec) []string {
 	var history []revisions.Revision
 	if !a.s.IsGroupScoped() && a.Records.Spec != nil {
-		history, _ = loadRevisions(ctx, a.Editor) // a token with an older policy cannot read it; the groups' records still name removed nodes
+		// A token with an older policy cannot read it. The groups' records still name removed nodes.
+		history, _ = loadRevisions(ctx, a.Editor)
 	}
 	undone := revisions.Undone(history, a.Records, next)
 	for _, text := range undone {
@@ -283,7 +284,9 @@ func (a *applier) sealUsers(ctx context.Context, p *specPlan, key specdiff.Key) 
 		p.Users = nil
 		return nil
 	}
-	return p.EncryptUserPasswords(&p.record, a.Records, key, func(group string) (fleet.Secret, error) { return a.ServingSecret(ctx, group) })
+	return p.EncryptUserPasswords(&p.record, a.Records, key, func(group string) (fleet.Secret, error) {
+		return a.ServingSecret(ctx, group)
+	})
 }
 
 // passwordsInUse adds generated or rotated passwords, encrypted, to now.Spec for the groups that
@@ -369,7 +372,8 @@ func checkGroupAdminChange(next fleet.GroupSpec, now fleet.State) error {
 		return fmt.Errorf("nothing was changed: group %s is not serving yet, so changing its spec needs the role admin in the whole fleet", next.Name)
 	}
 	if why := specdiff.BeyondGroup(now.Spec.Spec.Groups[0], next); len(why) > 0 {
-		return fmt.Errorf("nothing was changed: %s; create such a token with: %s", strings.Join(why, "; "), admin.TokenCommand(rbac.Admin, ""))
+		return fmt.Errorf("nothing was changed: %s; create such a token with: %s", strings.Join(why, "; "),
+			admin.TokenCommand(rbac.Admin, ""))
 	}
 	return nil
 }

@@ -107,7 +107,8 @@ func (a *applier) applySaved(ctx context.Context, source string, text []byte, gi
 		return nil, err
 	}
 	if moved := saved.Outdated(a.Records, p.saved.Lines); len(moved) > 0 {
-		return nil, admin.WithCode(admin.ExitLocked, fmt.Errorf("fleet %s has changed since %s was saved; nothing was changed; run redfleet plan again:\n  %s", a.s.Fleet, source, strings.Join(moved, "\n  ")))
+		return nil, admin.WithCode(admin.ExitLocked, fmt.Errorf("fleet %s has changed since %s was saved; "+
+			"nothing was changed; run redfleet plan again:\n  %s", a.s.Fleet, source, strings.Join(moved, "\n  ")))
 	}
 	p.saved.Levels = saved.Levels // its spec names them
 	return a.execute(ctx, p)
@@ -169,7 +170,8 @@ func (a *applier) confirmPlan(ctx context.Context, p specdiff.Plan) error {
 		q := admin.Question{Name: group, Text: fmt.Sprintf("Group %s has never served, but has data on %s. Its servers will be stopped. "+
 			"The data is kept, and is reused if a\ngroup with that name is created again.", group, strings.Join(p.Data[group], ", "))}
 		if !slices.Contains(a.options.Remake, group) && !a.s.UI.Confirm(ctx, q) {
-			return admin.WithCode(admin.ExitPending, fmt.Errorf("group %s was not confirmed; nothing was changed; in a script, use --remake %[1]s", group))
+			return admin.WithCode(admin.ExitPending,
+				fmt.Errorf("group %s was not confirmed; nothing was changed; in a script, use --remake %[1]s", group))
 		}
 	}
 	risks := describeRisks(p)
@@ -272,7 +274,7 @@ func awaitApplied(ctx context.Context, s *admin.Session, timeout time.Duration, 
 	return fmt.Errorf("checks still fail after %s; see: redfleet verify", timeout)
 }
 
-// NewGroup describes a group that [Session.EnsureGroup] may create.
+// NewGroup describes a group that [EnsureGroup] may create.
 type NewGroup struct {
 	Name  string
 	Nodes []string
@@ -332,7 +334,8 @@ func (a *applier) addGroup(ctx context.Context, spec fleet.Spec, g fleet.GroupSp
 	}
 	a.s.Progressf("add group %s to your spec file; redfleet spec show prints it", g.Name)
 	if users := fleet.UserNames(g.Users); len(users) > 0 {
-		a.s.Progressf("its users (%s) get new credentials; see: redfleet credentials show %s --user NAME", strings.Join(users, ", "), g.Name)
+		a.s.Progressf("its users (%s) get new credentials; see: redfleet credentials show %s --user NAME",
+			strings.Join(users, ", "), g.Name)
 	}
 	return nil
 }

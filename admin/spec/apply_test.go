@@ -109,7 +109,9 @@ func TestApplyWaitsForItsRequests(t *testing.T) {
 				defer late.Stop()
 				began := time.Now()
 				err = awaitApplied(t.Context(), s.Session(), 5*time.Minute, []string{"main"}, op)
-				if admin.ExitCode(err) != admin.ExitCheckFailed || !strings.HasPrefix(err.Error(), "the spec was applied but not verified: ") || !strings.Contains(err.Error(), tc.want) {
+				if admin.ExitCode(err) != admin.ExitCheckFailed ||
+					!strings.HasPrefix(err.Error(), "the spec was applied but not verified: ") ||
+					!strings.Contains(err.Error(), tc.want) {
 					t.Errorf("exit code %d, error %v; want %q", admin.ExitCode(err), err, tc.want)
 				}
 				if took := time.Since(began); took != 5*time.Minute {

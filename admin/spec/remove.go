@@ -97,7 +97,8 @@ func GroupPurge(ctx context.Context, c *admin.Client, r GroupPurgeRequest, ui ad
 	}
 	text := fmt.Sprintf("The data of group %s on %s will be permanently deleted.", r.Group, strings.Join(p.Nodes, ", "))
 	if !r.Yes && !ui.Confirm(ctx, admin.Question{Text: text, Name: r.Group}) {
-		return nil, admin.WithCode(admin.ExitPending, errors.New("the group name was not confirmed; nothing was changed; in a script, use --yes"))
+		return nil, admin.WithCode(admin.ExitPending,
+			errors.New("the group name was not confirmed; nothing was changed; in a script, use --yes"))
 	}
 	op, err := s.Submit(ctx, s.NewOperation(fleet.OperationPurge, []string{r.Group}))
 	if err == nil {

@@ -55,6 +55,8 @@ func defaultUserClients(ctx context.Context, s *admin.Session, now fleet.State, 
 	return hosts, err
 }
 
+// SentinelClients returns the application hosts that are connected to a group's sentinels. With an error, the list may
+// be incomplete.
 func SentinelClients(ctx context.Context, s *admin.Session, now fleet.State, group string) (hosts []string, err error) {
 	goal := plan.DefiningGoal(now, now.Groups[group])
 	if goal == nil {

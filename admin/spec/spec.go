@@ -320,7 +320,8 @@ func revision(list []revisions.Revision, number string) (revisions.Revision, err
 	case i < 0 && number == "":
 		return revisions.Revision{}, errors.New("the history has no revision before the current spec")
 	case i < 0:
-		return revisions.Revision{}, admin.Usagef("there is no revision %q; %d to %d are available, see: redfleet spec history", number, list[0].Number, list[len(list)-1].Number)
+		return revisions.Revision{}, admin.Usagef("there is no revision %q; %d to %d are available, see: "+
+			"redfleet spec history", number, list[0].Number, list[len(list)-1].Number)
 	case !list[i].Readable():
 		return list[i], fmt.Errorf("revision %d %s", list[i].Number, list[i].Summary)
 	}

@@ -50,8 +50,9 @@ func stillForming(ctx context.Context, client *consul.Client, name string, asked
 				return nil, err
 			}
 			if rec.Phase == fleet.PhaseServing {
-				return nil, admin.WithCode(admin.ExitLocked, fmt.Errorf("group %s has just started serving and cannot be recreated; nothing was "+
-					"changed; apply the spec again to see which changes are possible", group))
+				return nil, admin.WithCode(admin.ExitLocked,
+					fmt.Errorf("group %s has just started serving and cannot be recreated; nothing was "+
+						"changed; apply the spec again to see which changes are possible", group))
 			}
 			if len(checks) < maxIndexChecks {
 				checks = append(checks, consul.CheckIndex(key, entry.Index))

@@ -53,7 +53,8 @@ func TestACorrectionLosesTheRace(t *testing.T) {
 	if err := e.WriteIf(t.Context(), next, seen, asked...); admin.ExitCode(err) != admin.ExitLocked {
 		t.Errorf("it served when the spec was written: %v", err)
 	}
-	if err := writeWhileForming(t.Context(), e, next, asked); admin.ExitCode(err) != admin.ExitLocked || !strings.Contains(err.Error(), "has just started serving") {
+	err = writeWhileForming(t.Context(), e, next, asked)
+	if admin.ExitCode(err) != admin.ExitLocked || !strings.Contains(err.Error(), "has just started serving") {
 		t.Errorf("it serves: %v", err)
 	}
 	s.Put(s.Keys.Group("main"), forms)

@@ -160,7 +160,8 @@ func TestAPIOfALab(t *testing.T) {
 		t.Errorf("the plan is %q, and the log has:\n%s", id, text)
 	}
 	l.command("audit").want(t, exitGood, "main: config.timeout: not set → 300", "")
-	if events := decoded[inspect.EventList](t, l.command("events", "-o", "json").stdout).Events; slices.ContainsFunc(events, func(e inspect.Event) bool { return e.Audit != nil }) {
+	events := decoded[inspect.EventList](t, l.command("events", "-o", "json").stdout).Events
+	if slices.ContainsFunc(events, func(e inspect.Event) bool { return e.Audit != nil }) {
 		t.Error("redfleet events shows the audit log")
 	}
 }

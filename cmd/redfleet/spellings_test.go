@@ -86,7 +86,8 @@ func TestUserList(t *testing.T) {
 	rec.Spec.Groups[0].Users = []fleet.UserSpec{{Name: "app", Commands: []string{"+get"}, Keys: []string{"~a:*"}}}
 	s.put(s.keys.Spec(), rec)
 	s.run("user", "list", "main").want(t, exitGood, "app   password  ~a:* +get", "")
-	if list := decoded[security.UserList](t, s.run("user", "list", "-o", "json").stdout); len(list.Users) != 1 || list.Users[0].Group != "main" {
+	list := decoded[security.UserList](t, s.run("user", "list", "-o", "json").stdout)
+	if len(list.Users) != 1 || list.Users[0].Group != "main" {
 		t.Errorf("%+v", list)
 	}
 }

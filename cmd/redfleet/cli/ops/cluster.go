@@ -26,7 +26,9 @@ Exit codes: 0 submitted (with --wait, completed), or nothing to change · 1 refu
 5 the spec was changed concurrently · 6 Consul is unreachable, or --timeout expired.`
 
 // defineScaling defines a command that changes the size or slots of a cluster. movesSlots adds --key.
-func defineScaling[Request any](app *cmdutil.App, do cmdutil.Func[Request, ops.ScalingResult], movesSlots bool, cmd *cobra.Command) *cobra.Command {
+func defineScaling[Request any](
+	app *cmdutil.App, do cmdutil.Func[Request, ops.ScalingResult], movesSlots bool, cmd *cobra.Command,
+) *cobra.Command {
 	cmd.Long, cmd.ValidArgsFunction = cmd.Long+scalingExits, cmdutil.CompleteGroups
 	render := func(t *cmdutil.Terminal, r *ops.ScalingResult) error { return t.Lines(r.Outcome) }
 	return cmdutil.Define(app, do, render, cmdutil.Options{Key: movesSlots}, cmd)

@@ -47,7 +47,9 @@ Exit codes: 0 submitted (with --wait, the awaited stage was reached) · 1 refuse
 unreachable, or --timeout expired.`
 
 // defineRotation defines a command that changes a password, key or certificate. needsKey adds --key.
-func defineRotation[Request any](app *cmdutil.App, do cmdutil.Func[Request, security.RotationResult], needsKey bool, cmd *cobra.Command) *cobra.Command {
+func defineRotation[Request any](
+	app *cmdutil.App, do cmdutil.Func[Request, security.RotationResult], needsKey bool, cmd *cobra.Command,
+) *cobra.Command {
 	cmd.Long += rotationExits
 	return cmdutil.Define(app, do, printRotation, cmdutil.Options{Key: needsKey, Documents: []any{operation.Entry{}}}, cmd)
 }
