@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/internal/data/importer"
@@ -105,27 +104,6 @@ func (c *closure) finishInterrupted(
 		end(nil, true) // supersedes the record of the interrupted import
 	}
 	return result, nil
-}
-
-// reportedCutover reconstructs the cutover that a group's servers have stored. A group's record that version 0.5.0
-// has rewritten lacks it.
-func reportedCutover(state fleet.State, group string) (c fleet.Cutover) {
-	id := state.Groups[group].ID
-	for _, r := range state.Reports {
-		for _, in := range r.Report.Instances {
-			if in.GroupID == id && in.Closure != "" {
-				c = fleet.Cutover{ID: in.Closure, Phase: fleet.CutoverClosed, From: group, FromID: id, To: "its successor"}
-			}
-		}
-	}
-	for _, p := range state.Proxies {
-		for _, g := range p.Report.Groups {
-			if slices.Contains(g.Inherited, id) {
-				c.To, c.MoveProxies = g.Group, true
-			}
-		}
-	}
-	return c
 }
 
 // GroupReopenRequest is the request of [GroupReopen].

@@ -53,9 +53,6 @@ func (l *Lab) writeFiles() error {
 	return writeFile(l.EnvFile(), []byte(l.env()))
 }
 
-// engineDir exists only in the labs of earlier releases.
-const engineDir = "engine"
-
 // writeKey generates the fleet key if it is missing.
 func (l *Lab) writeKey() error {
 	if _, err := os.Stat(l.KeyFile()); err == nil {

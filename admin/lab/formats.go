@@ -1,0 +1,4 @@
+package lab
+
+// engineDir exists only in the labs of earlier releases.
+const engineDir = "engine"
