@@ -2,13 +2,15 @@ package stored
 
 import (
 	"bytes"
+	"compress/gzip"
 	"encoding/base64"
-	"maps"
+	"errors"
+	"io"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"testing"
 	"time"
 
@@ -27,9 +29,15 @@ type file struct {
 // archive holds files by name.
 type archive map[string]file
 
+// readArchive reads the archive at name or, if it is large, at name.gz.
 func readArchive(t *testing.T, name string) archive {
 	t.Helper()
 	text, err := os.ReadFile(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		text, err = os.ReadFile(name + ".gz")
+		errtest.Must(t, err)
+		text, err = gunzip(text)
+	}
 	errtest.Must(t, err)
 	files, contents := archive{}, header.Split(string(text), -1)[1:]
 	for i, fields := range header.FindAllStringSubmatch(string(text), -1) {
@@ -48,7 +56,13 @@ func readArchive(t *testing.T, name string) archive {
 	return files
 }
 
-func (a archive) names() []string { return slices.Sorted(maps.Keys(a)) }
+func gunzip(data []byte) ([]byte, error) {
+	r, err := gzip.NewReader(bytes.NewReader(data))
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(r)
+}
 
 // extract writes the files to a new directory, and returns it.
 func (a archive) extract(t *testing.T) string {

@@ -18,10 +18,7 @@ func TestAnswers(t *testing.T) {
 		flags := r.consul(r.records("consul"))
 		for command, answer := range r.archive("answers") {
 			args := append(strings.Fields(command), "-o", "json")
-			switch args[0] {
-			case "credentials":
-				args = append(args, "--key", r.keyFile())
-			case "backup":
+			if args[0] == "backup" {
 				args = append(args, "--key", r.keyFile(), "--from", filepath.Join(r.archive("backups").extract(t), "backups"))
 			}
 			checkWhole(t, command, answer.content, json.RawMessage(r.run(flags, args...)))
@@ -39,8 +36,8 @@ func TestSavedPlan(t *testing.T) {
 
 		r.providePassword()
 		r.run(flags, "apply", filepath.Join(plan.extract(t), "saved.plan"), "--key", r.keyFile())
-		if spec := string(r.run(flags, "spec", "show")); !strings.Contains(spec, "96mb") || strings.Contains(spec, "64mb") {
-			t.Errorf("the plan has not raised maxmemory to 96mb:\n%s", spec)
+		if spec := string(r.run(flags, "spec", "show")); !strings.Contains(spec, "96mb") {
+			t.Errorf("the plan has not raised the maxmemory of sessions to 96mb:\n%s", spec)
 		}
 	})
 }

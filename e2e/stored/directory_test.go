@@ -20,6 +20,7 @@ func TestDirectory(t *testing.T) {
 			{"shop/agent.toml", firstRelease, settings[specfile.AgentConfig]},
 			{"shop/coordinator.toml", firstRelease, settings[specfile.CoordinatorConfig]},
 			{"shop/hosts.toml", withHosts, openHosts},
+			{"shop/.gitignore", "0.5.0", nil},
 		}, r.records("directory"))
 		if r.since(withHosts) && r.key.Fleet() != "shop" {
 			t.Errorf("the key is of fleet %q, so deploy refuses it", r.key.Fleet())

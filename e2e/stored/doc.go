@@ -15,15 +15,15 @@
 //	directory.txt              the directory from `redfleet init`, without the ACL policies
 //	keys.txt                   the proxy key, and the passwords that the release showed
 //	answers.txt                what the release's own commands printed about these
-//	secrets.json               the Secrets of the Kubernetes operator
+//	secrets.json               the Kubernetes operator's Secrets with the records and with its certificate
 //
-// The .txt files are archives, which keep modification times. All keys and passwords in them were generated for these
-// tests. No test compares a certificate's lifetime with the clock.
+// The .txt files are archives, which keep modification times. The large ones are compressed; read them with zless. All keys
+// and passwords in them were generated for these tests. No test compares a certificate's lifetime with the clock.
 //
 // The script capture wrote them with the release's binary and Redis 7.0. It runs three nodes on the binary's built-in
 // Consul server, in namespaces of their own, and switches over, migrates the spec, issues a certificate, rotates a password
-// and takes backups. The script capture-secrets then ran the source of the release's operator against a fake API server,
-// with that fleet's key and records.
+// and takes backups. The script capture-secrets then ran the release's kubernetes/store against a fake API server,
+// with that fleet's records.
 //
 //	0.1.0  01d2c8b     0.3.0  a07ad70f    0.5.0  95632d2c
 //	0.2.0  9ca68cbf    0.4.0  202a2934    0.6.0  750db84f

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/sirupsen/logrus"
+
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/observe"
@@ -17,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/insync"
 	"github.com/redfleet/redfleet/internal/ha/newest"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
+	"github.com/redfleet/redfleet/internal/sys/process"
 )
 
 // TestNodeFiles checks that today's types keep every field of a node's files.
@@ -35,8 +38,11 @@ func TestNodeFiles(t *testing.T) {
 			{"n1/data/*/nodes.conf", withBackups, openNodesConf},
 			{"n1/data/*/sentinel.conf", firstRelease, openSentinelConf},
 			{"n1/data/*/tls.pem", withBackups, openCertificate},
-			{"n1/data/*/tls-trust.pem", withBackups, nil}, // the agent writes it again from the secret
 			{"n1/proxy/routes.json", withBackups, openSavedRoutes},
+			// The agent writes these from the secret.
+			{"n1/data/*/tls-trust.pem", withBackups, nil},
+			{"n1/data/*/????????.[0-9]", withBackups, nil},
+			{"n1/data/*/password", withBackups, nil},
 			// TestNode opens these.
 			{"n1/state/run/*.json", firstRelease, nil},
 			{"n1/data/*/identity", firstRelease, nil},
@@ -92,7 +98,12 @@ func TestNode(t *testing.T) {
 		if verdict, why := state.CheckGoal("n1", errtest.Value(store.Node()), control, goal); verdict != state.Take {
 			t.Errorf("the goal is not accepted: %s", why)
 		}
+		units := process.New(store.RunDir(), logrus.New())
+		defer units.Close()
 		for _, instance := range goal.Instances {
+			if unit, err := units.Status(t.Context(), instance.ID); unit.State != fleet.UnitFailed || unit.Invocation == "" {
+				t.Errorf("the process of %s is read as %+v, %v", instance.ID, unit, err)
+			}
 			r.checkSecret(r.key, errtest.Value(store.Passwords(r.key, instance)).Secret)
 			if instance.Kind == fleet.KindRedis {
 				r.checkServer(store, filepath.Join(dir, "data"), instance)

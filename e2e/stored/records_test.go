@@ -1,10 +1,7 @@
 package stored
 
 import (
-	"bytes"
-	"compress/gzip"
 	"encoding/json"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -105,12 +102,17 @@ func openSecret(r release, key string, value []byte) {
 func (r release) checkSecret(key secret.Key, s fleet.Secret) {
 	opened, err := state.OpenSecret(key, s)
 	errtest.Must(r.t, err)
-	want := strings.TrimSpace(string(r.archive("keys")["keys/"+s.Group+".password"].content))
-	if got := opened.Shown.Reveal(); got != want {
-		r.t.Errorf("the password of %s is %q, want %q", s.Group, got, want)
+	passwords := map[string]secret.Password{s.Group: opened.Shown}
+	if s.Group == "sessions" && r.since(withBackups) {
+		if opened.Issuer == nil || len(opened.OfUsers["app"]) != 1 {
+			r.t.Fatal("the secret of sessions lacks its issuer or its user")
+		}
+		passwords["app"] = opened.OfUsers["app"][0]
 	}
-	if s.Group == "sessions" && r.since(withBackups) && (opened.Issuer == nil || len(opened.OfUsers["app"]) == 0) {
-		r.t.Error("the secret of sessions lacks its issuer or its user")
+	for name, got := range passwords {
+		if want := strings.TrimSpace(string(r.archive("keys")["keys/"+name+".password"].content)); got.Reveal() != want {
+			r.t.Errorf("the password of %s is %q, want %q", name, got.Reveal(), want)
+		}
 	}
 	if s.Signature != "" && !r.key.Signed(s.Recipient, fleet.SignedSecret, s.Content(), s.Signature) {
 		r.t.Errorf("the signature of the secret of %s is no longer valid", s.Group)
@@ -159,7 +161,7 @@ func openRevision(r release, key string, value []byte) {
 		Spec     []byte
 	}
 	errtest.Must(r.t, json.Unmarshal(value, &stored))
-	text := errtest.Value(io.ReadAll(errtest.Value(gzip.NewReader(bytes.NewReader(stored.Spec)))))
+	text := errtest.Value(gunzip(stored.Spec))
 	client := errtest.Value(consul.New(consul.Options{Address: r.consul(map[string][]byte{key: value})[1]}))
 	defer client.Close()
 	list, err := revisions.List(r.t.Context(), client, parse[fleet.Spec](r.t, key, text))

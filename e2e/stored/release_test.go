@@ -54,6 +54,9 @@ func eachRelease(t *testing.T, first string, test func(*testing.T, release)) {
 	testdata := errtest.Value(filepath.Abs("testdata"))
 	dirs, err := os.ReadDir(testdata)
 	errtest.Must(t, err)
+	if !slices.ContainsFunc(dirs, func(dir os.DirEntry) bool { return dir.Name() == first }) {
+		t.Fatalf("there are no fixtures of %s", first)
+	}
 	for _, dir := range dirs {
 		if r := (release{version: dir.Name()}); dir.IsDir() && r.since(first) {
 			t.Run(r.version, func(t *testing.T) {

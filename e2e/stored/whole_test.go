@@ -12,9 +12,17 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
-// dropped lists the fields that today's readers do not keep, as patterns for "NAME#/field/…", with the reason.
+// dropped lists the fields that may differ from the fixtures, as patterns for "NAME#/field/…", with the reason. So far
+// they are all in the output of commands.
 func dropped() map[string]string {
-	return map[string]string{}
+	return map[string]string{
+		"operations --all#/operations/*/what":    "a description for people, which is not stored",
+		"operations --all#/operations/*/outcome": `shown without the prefix "done: "; TestRecords checks the stored text`,
+		"operations --all#/leader":               "no coordinator runs in the test",
+		"backup list *#/log_size":                "the log grew after the command",
+		"backup list *#/windows/*/to":            "the log grew after the command",
+		"backup list *#/backups/*/size":          "includes a verification that ended after the command",
+	}
 }
 
 // checkWhole checks that today's value has every field of the stored JSON, unchanged. It may have more fields.

@@ -1,60 +1,75 @@
-package operator
+package store
 
-// capture-secrets copies this file into the operator of a release.
+// capture-secrets copies this file into kubernetes/store of a release.
 
 import (
+	"context"
 	"encoding/json"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
-	"github.com/redfleet/redfleet/kubernetes/api/v1alpha1"
-	"github.com/redfleet/redfleet/kubernetes/store"
 )
 
+// apiServer keeps the last version of each Secret that it is given.
+type apiServer struct {
+	client.Client
+	secrets map[string]*corev1.Secret
+}
+
+func (a *apiServer) Get(_ context.Context, key client.ObjectKey, into client.Object, _ ...client.GetOption) error {
+	if a.secrets[key.Name] == nil {
+		return apierrors.NewNotFound(corev1.Resource("secrets"), key.Name)
+	}
+	a.secrets[key.Name].DeepCopyInto(into.(*corev1.Secret))
+	return nil
+}
+
+func (a *apiServer) Create(_ context.Context, s client.Object, _ ...client.CreateOption) error {
+	s.SetResourceVersion("1")
+	a.secrets[s.GetName()] = s.(*corev1.Secret).DeepCopy()
+	return nil
+}
+
+func (a *apiServer) Update(ctx context.Context, s client.Object, _ ...client.UpdateOption) error {
+	return a.Create(ctx, s)
+}
+
+func (a *apiServer) Patch(ctx context.Context, s client.Object, _ client.Patch, _ ...client.PatchOption) error {
+	return a.Create(ctx, s)
+}
+
 func TestCaptureSecrets(t *testing.T) {
-	ctx, dir := t.Context(), os.Getenv("FIXTURES")
+	ctx := t.Context()
 	must := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	archive := func(name string) map[string]string {
-		text, err := os.ReadFile(filepath.Join(dir, name))
-		must(nil, err)
-		header := regexp.MustCompile(`(?m)^-- (.+?)(?:\.value)? \S+ text --\n`)
-		files, contents := map[string]string{}, header.Split(string(text), -1)[1:]
-		for i, fields := range header.FindAllStringSubmatch(string(text), -1) {
-			files[fields[1]] = strings.TrimSuffix(contents[i], "\n")
-		}
-		return files
+	archive, err := os.ReadFile("consul.txt")
+	must(nil, err)
+	header := regexp.MustCompile(`(?m)^-- (.+)\.value \S+ text --\n`)
+	files, contents := map[string]string{}, header.Split(string(archive), -1)[1:]
+	for i, fields := range header.FindAllStringSubmatch(string(archive), -1) {
+		files[fields[1]] = strings.TrimSuffix(contents[i], "\n")
 	}
 
-	// The operator takes over the fleet's key as one that a user has restored.
-	api := fake.NewClientBuilder().WithObjects(&corev1.Secret{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "shop-key"},
-		Data:       map[string][]byte{fleetKeyFile: []byte(archive("directory.txt")["shop/fleet.key"])},
-	}).Build()
-	_, ca, err := store.Certificate(ctx, api, client.ObjectKey{Namespace: "redfleet", Name: "gateway"}, "redfleet-operator.redfleet.svc")
+	api := &apiServer{secrets: map[string]*corev1.Secret{}}
+	_, _, err = Certificate(ctx, api, client.ObjectKey{Namespace: "redfleet", Name: "gateway"}, "redfleet-operator.redfleet.svc")
 	must(nil, err)
-	p := &pass{operator: &operator{cached: api, live: api, secrets: secrets{cached: api, live: api}, ca: ca}}
-	p.g.RedisGroup = &v1alpha1.RedisGroup{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "shop"}}
-	must(p.ensureKey(ctx))
-	must(p.recordBackupOwner(ctx))
 
-	server, err := devconsul.Open(ctx, store.Secret{Client: api, Meta: p.g.retainedMeta("shop-state")}, devconsul.Options{NoChecks: true})
+	backend := Secret{Client: api, Meta: metav1.ObjectMeta{Namespace: "default", Name: "shop-state"}}
+	server, err := devconsul.Open(ctx, backend, devconsul.Options{NoChecks: true})
 	must(nil, err)
 	put := func(path, body string) []byte {
 		reply := httptest.NewRecorder()
@@ -62,10 +77,9 @@ func TestCaptureSecrets(t *testing.T) {
 		if reply.Code != http.StatusOK {
 			t.Fatalf("%s: %s", path, reply.Body)
 		}
-		text, _ := io.ReadAll(reply.Body)
-		return text
+		return reply.Body.Bytes()
 	}
-	for key, value := range archive("consul.txt") {
+	for key, value := range files {
 		put("kv/"+key, value)
 	}
 	put("agent/service/register", `{"ID": "shop-n1", "Name": "shop", "Address": "192.0.2.1", "Port": 6379, "Tags": ["master"],
@@ -75,9 +89,7 @@ func TestCaptureSecrets(t *testing.T) {
 	put("kv/locked?flags=6&acquire="+session.ID, "n1")
 	server.Close()
 
-	var all corev1.SecretList
-	must(nil, api.List(ctx, &all))
-	text, err := json.MarshalIndent(all.Items, "", "  ")
+	text, err := json.MarshalIndent(api.secrets, "", "  ")
 	must(nil, err)
-	must(nil, os.WriteFile(filepath.Join(dir, "secrets.json"), append(text, '\n'), 0o644))
+	must(nil, os.WriteFile("secrets.json", append(text, '\n'), 0o644))
 }
