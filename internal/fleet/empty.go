@@ -15,5 +15,7 @@ func (r *InstanceReport) AwaitsData() bool {
 
 // HasCopy reports whether a server has keys, is a master or is linked to one.
 func (r *InstanceReport) HasCopy() bool {
-	return r.Dataset != nil && r.Dataset.Present || r.Redis != nil && (r.Redis.Role == RoleMaster || r.Redis.Link == "up")
+	hasKeys := r.Dataset != nil && r.Dataset.Present
+	masterOrLinked := r.Redis != nil && (r.Redis.Role == RoleMaster || r.Redis.Link == "up")
+	return hasKeys || masterOrLinked
 }

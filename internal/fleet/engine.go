@@ -102,7 +102,8 @@ func (st State) RunningEngine(node, group string) (e EngineReport, known bool) {
 	r := st.Reports[node].Report
 	for _, goal := range st.Goals[node].Instances {
 		rep := r.Instance(goal.ID)
-		if goal.Group == group && goal.Assigned == Running && rep != nil && rep.Redis != nil && (!known || rep.Redis.Role == RoleMaster) {
+		runs := goal.Group == group && goal.Assigned == Running && rep != nil && rep.Redis != nil
+		if runs && (!known || rep.Redis.Role == RoleMaster) {
 			e, known = r.RunningEngine(goal), true
 		}
 	}

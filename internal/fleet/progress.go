@@ -64,8 +64,11 @@ type ServerProgress struct {
 
 // IsLoading reports whether the server is loading its files or a full sync. It can be silent meanwhile. r may be nil.
 func (r *InstanceReport) IsLoading() bool {
-	return r != nil && (r.Redis != nil && r.Redis.Loading ||
-		r.Progress != nil && (r.Progress.Stage == WorkLoading || r.Progress.Stage == WorkSyncLoad))
+	if r == nil {
+		return false
+	}
+	loadAdvances := r.Progress != nil && (r.Progress.Stage == WorkLoading || r.Progress.Stage == WorkSyncLoad)
+	return loadAdvances || r.Redis != nil && r.Redis.Loading
 }
 
 // LastAdvance returns the latest InstanceReport.AdvancedAt in the groups, or in the fleet if none is named. Default

@@ -56,7 +56,8 @@ func (st State) ProxyWarnings(spec Spec) (warnings []string) {
 				p = rec.Report.Groups[at]
 			}
 			why := st.missingLogin(p, g.WantsOwnUsers())
-			if why != "" && rec.Alive && (at >= 0 || rec.Report.Keyless) && hasPasswordUsers(g.Users) {
+			serves := at >= 0 || rec.Report.Keyless
+			if why != "" && rec.Alive && serves && hasPasswordUsers(g.Users) {
 				warnings = append(warnings, fmt.Sprintf("proxy %s cannot serve the named users of group %s "+
 					"unless another client has logged in with the group password: %s", name, g.Name, why))
 			}

@@ -61,7 +61,9 @@ func (p Parts) newestGoal(group string) (newest *InstanceGoal) {
 			continue
 		}
 		for i := range goal.Instances {
-			if g := &goal.Instances[i]; g.Group == group && g.GroupID == p.state.Groups[group].ID && g.Assigned == Running && (g.Cluster != nil || len(g.Servers) > 0) {
+			g := &goal.Instances[i]
+			hasServers := g.Cluster != nil || len(g.Servers) > 0
+			if g.Group == group && g.GroupID == p.state.Groups[group].ID && g.Assigned == Running && hasServers {
 				newest, epoch = g, goal.Epoch
 			}
 		}

@@ -48,8 +48,10 @@ func (p *Plan) correct(state fleet.State, old fleet.GroupSpec, deployed map[stri
 	if forms {
 		was = Folded(is).Config
 	}
-	if !otherEngine(state, next) && old.EngineSpec() == next.EngineSpec() && onlySettings(old, next) && (!forms || onlySettings(Folded(is), Folded(next))) {
-		p.Set = append(p.Set, Set{Group: next, was: was, forms: true, restated: !old.WithDurability().Equal(next.WithDurability()) && !old.WithDurability().Equal(was)})
+	sameEngine := !otherEngine(state, next) && old.EngineSpec() == next.EngineSpec()
+	if sameEngine && onlySettings(old, next) && (!forms || onlySettings(Folded(is), Folded(next))) {
+		restated := !old.WithDurability().Equal(next.WithDurability()) && !old.WithDurability().Equal(was)
+		p.Set = append(p.Set, Set{Group: next, was: was, forms: true, restated: restated})
 		return
 	}
 	p.recreate(state, next)

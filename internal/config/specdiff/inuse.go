@@ -16,8 +16,9 @@ func InUse(next fleet.Spec, state fleet.State, named []string) fleet.Spec {
 	for i, g := range next.Groups {
 		old, _ := state.Spec.Spec.Group(g.Name)
 		m, inUse := state.Groups[g.Name].Members, old.Sentinel.Nodes
-		if m == nil || len(m.Retired) == 0 && !m.Rebuilt || slices.Contains(named, g.Name) || g.Topology != old.Topology ||
-			!fleet.SameNames(old.Nodes, g.Nodes) || len(without(inUse, g.Nodes)) > 0 {
+		lostMembers := m != nil && (len(m.Retired) > 0 || m.Rebuilt)
+		sameServers := g.Topology == old.Topology && fleet.SameNames(old.Nodes, g.Nodes)
+		if !lostMembers || !sameServers || slices.Contains(named, g.Name) || len(without(inUse, g.Nodes)) > 0 {
 			continue
 		}
 		s := &next.Groups[i].Sentinel

@@ -116,8 +116,9 @@ func databases(config fleet.Directives) int {
 func (s Set) restarted(state fleet.State) []string {
 	next := s.Group.WithDurability()
 	return slices.DeleteFunc(serverNodes(state, s.Group), func(node string) bool {
-		return slices.ContainsFunc(state.Goals[node].Instances, func(i fleet.InstanceGoal) bool {
-			return i.Group == s.Group.Name && i.Kind == fleet.KindRedis && i.Config.Equal(next) && (s.Upgrade == nil || !slices.Contains(s.Upgrade.Servers, node))
+		upgrades := s.Upgrade != nil && slices.Contains(s.Upgrade.Servers, node)
+		return !upgrades && slices.ContainsFunc(state.Goals[node].Instances, func(i fleet.InstanceGoal) bool {
+			return i.Group == s.Group.Name && i.Kind == fleet.KindRedis && i.Config.Equal(next)
 		})
 	})
 }

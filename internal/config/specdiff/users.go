@@ -137,8 +137,8 @@ func ownLines(has, wants fleet.OwnUsers) []Line {
 // UserLines returns a group's user changes, or all if group is empty.
 func (p Plan) UserLines(group string) (lines []Line) {
 	for _, l := range p.policies {
-		if (group == "" || l.Group == group) && (strings.HasPrefix(l.Key, "user") || l.Key == "own_users" || l.Key == defaultUserKey ||
-			l.Key == OpenDefaultKey) {
+		aboutUsers := strings.HasPrefix(l.Key, "user") || l.Key == "own_users" || l.Key == defaultUserKey || l.Key == OpenDefaultKey
+		if aboutUsers && (group == "" || l.Group == group) {
 			lines = append(lines, l)
 		}
 	}

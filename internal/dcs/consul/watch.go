@@ -221,7 +221,8 @@ type refusals struct {
 // after records the outcome of a blocking query, and returns the delay before a retry.
 func (r *refusals) after(refused bool) time.Duration {
 	repeated := refused && r.previous
-	if r.previous = refused; !repeated {
+	r.previous = refused
+	if !repeated {
 		r.retry.Reset()
 		return 0
 	}
