@@ -191,11 +191,6 @@ func (a *Adoption) Instance(node string, kind Kind) *AdoptedInstance {
 	return &a.Instances[i]
 }
 
-// KeepsAddresses reports whether an instance keeps listening on more than its node's address.
-func (a Adoption) KeepsAddresses() bool {
-	return slices.ContainsFunc(a.Instances, func(i AdoptedInstance) bool { return i.From.Bind != "" && i.From.Bind != OwnAddress })
-}
-
 // Sharing returns a.Shared, or nil if a is nil.
 func (a *Adoption) Sharing() *Shared {
 	if a == nil {

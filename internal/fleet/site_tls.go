@@ -1,12 +1,5 @@
 package fleet
 
-// SecuresSite reports whether the spec combines a second site with TLS, internal users or a cluster.
-// Every agent of the group then needs Report.KnowsSecureSite: an older one would send the password in
-// plaintext, or be unable to fence.
-func (g GroupSpec) SecuresSite() bool {
-	return g.Site != nil && (g.UsesTLS() || g.WantsOwnUsers() != NoOwnUsers || g.Topology == Cluster)
-}
-
 // UpdateTrust returns the instruction that makes the other site trust this site's current issuers.
 func UpdateTrust(group string) string {
 	return "set trust in the other site's [group.site] to the output of redfleet tls ca " + group + " at this site"

@@ -17,18 +17,6 @@ const (
 	OnSlowDiskStay = "stay"
 )
 
-// FaultResponse returns "on_replica_error" or "on_slow_disk" if that key differs from its default, or "". Version 0.5.0
-// knows neither.
-func (g GroupSpec) FaultResponse() string {
-	switch {
-	case g.OnReplicaError != "":
-		return "on_replica_error"
-	case g.OnSlowDisk != "":
-		return "on_slow_disk"
-	}
-	return ""
-}
-
 // faultResponses validates on_replica_error and on_slow_disk, whose defaults are stored as "".
 func (v *validator) faultResponses(path string, g GroupSpec) {
 	check := func(key, value string, allowed ...string) {

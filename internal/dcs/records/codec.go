@@ -28,17 +28,21 @@ var (
 // Encode returns a record as JSON. It requires the current Format, so no record is written without
 // one.
 func Encode(v any) ([]byte, error) {
-	if format, has := formatOf(reflect.ValueOf(v)); has && format != fleet.Format {
-		return nil, fmt.Errorf("encoding a %T: its format is %d, expected %d", v, format, fleet.Format)
-	}
-	if route, ok := v.(fleet.Route); ok && route.Synchronous {
-		v = guardRoute(route)
+	if err := checkOwnFormat(v); err != nil {
+		return nil, err
 	}
 	b, err := json.Marshal(v)
 	if err != nil {
 		return nil, fmt.Errorf("encoding a %T: %w", v, err)
 	}
 	return b, nil
+}
+
+func checkOwnFormat(v any) error {
+	if format, has := formatOf(reflect.ValueOf(v)); has && format != fleet.Format {
+		return fmt.Errorf("encoding a %T: its format is %d, expected %d", v, format, fleet.Format)
+	}
+	return nil
 }
 
 // Decode parses the record at key. On failure it returns the zero T and ErrEmpty, ErrNewer or

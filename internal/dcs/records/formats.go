@@ -10,18 +10,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// guardedRoute is the stored route of a synchronous group. A proxy up to version 0.3.0 would not hold replies, so it
-// sees a different group without servers. A newer format would not do: that proxy would keep using its saved route.
+// guardedRoute is how releases 0.4.0 to 0.6.0 stored the route of a synchronous group. The outer route was a decoy for
+// older proxies.
 type guardedRoute struct {
 	fleet.Route
 	Actual *fleet.Route `json:"synchronous_route"`
-}
-
-func guardRoute(r fleet.Route) guardedRoute {
-	return guardedRoute{Actual: &r, Route: fleet.Route{
-		Format: r.Format, Group: r.Group, GroupID: "needs-a-newer-proxy", Topology: fleet.Replication,
-		Service: r.Service, Port: r.Port, Servers: []fleet.Member{},
-	}}
 }
 
 // unmarshal parses a record, and unwraps a guardedRoute.
@@ -38,7 +31,11 @@ func unmarshal(value []byte, record any) error {
 	return err
 }
 
-// wholeSpec reads the spec at e in either form. The index is nil in format 1.
+// firstWholeIndex is the first spec format whose index can hold the whole spec. Format 1 is a bare fleet.SpecRecord, and
+// format 2 always has parts. Later formats differ only in the keys that they can contain.
+const firstWholeIndex = 3
+
+// wholeSpec reads the spec at e in any format. The index is nil in format 1.
 func (ca *Cache) wholeSpec(keys fleet.Keys, e consul.Entry, entries []consul.Entry) (fleet.SpecRecord, *specIndex, error) {
 	rec, err := ca.spec.read(e)
 	if !errors.Is(err, ErrNewer) {
@@ -48,7 +45,7 @@ func (ca *Cache) wholeSpec(keys fleet.Keys, e consul.Entry, entries []consul.Ent
 	if unread != nil || index.Version > fleet.Protocol {
 		return rec, nil, err
 	}
-	if index.Version >= extendedFormat && index.Parts == nil {
+	if index.Version >= firstWholeIndex && index.Parts == nil {
 		if index.Rest.Format != fleet.Format {
 			return rec, nil, fmt.Errorf("%s: %w: it holds neither a spec nor a list of parts", e.Key, ErrInvalid)
 		}

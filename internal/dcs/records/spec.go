@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -13,26 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// The formats of a `spec` key that holds a specIndex.
-const (
-	// byGroupFormat lists parts. Version 0.1.0 rejects it, rather than reading a spec without groups.
-	byGroupFormat = 2
-	// extendedFormat is for a spec with a newerSetting, with or without parts. Versions up to 0.2.0 reject it, rather
-	// than ignoring that setting and erasing it with their next write.
-	extendedFormat = 3
-	// synchronousFormat is like extendedFormat, for a spec with synchronous durability. Versions up to 0.3.0 reject it.
-	synchronousFormat = 4
-	// accessFormat is like extendedFormat, for a spec with an accessSetting. Versions up to 0.4.0 reject it.
-	accessFormat = 5
-	// responseFormat is like extendedFormat, for a spec with a responseSetting. Versions up to 0.5.0 reject it.
-	responseFormat = 6
-	// safeguardFormat is like extendedFormat, for a spec with a Protocol7Setting. Versions up to 0.6.0 reject it.
-	safeguardFormat = 7
-)
-
-// specIndex is the value of `spec` in the formats above. Each part is an immutable
-// fleet.SpecRecord with one group, and takes effect when the index lists its revision. A spec of
-// any size thus changes atomically.
+// specIndex is the value of `spec`. Each part is an immutable fleet.SpecRecord with one group, and takes effect when the
+// index lists its revision. A spec of any size thus changes atomically.
 type specIndex struct {
 	// Version is the format. Decode would require a field named Format to equal fleet.Format.
 	Version int `json:"format"`
@@ -127,22 +108,14 @@ func (s StoredSpec) Change(rec fleet.SpecRecord, revision string) (SpecChange, e
 	if s.head.Index == 0 {
 		c.unchanged = consul.CheckMissing(s.keys.Spec())
 	}
-	head, err := Encode(rec)
-	if err != nil {
+	if err := checkOwnFormat(rec); err != nil {
 		return SpecChange{}, err
 	}
-	if group := closedGroup(s.Record.Spec, rec.Spec); group != "" && isOlderLeader(s.lease, accessFormat) {
-		return SpecChange{}, fmt.Errorf("the leader, coordinator %s, is too old to give the sentinels or servers of group %s a "+
-			"password; nothing was changed; upgrade all coordinators first", s.lease.Value, group)
+	format, reason := formatFor(rec)
+	if err := checkLeader(s.lease, format, reason); err != nil {
+		return SpecChange{}, err
 	}
-	index := specIndex{Version: byGroupFormat, Rest: rec}
-	if format, setting := neededFormat(rec); setting != "" {
-		if isOlderLeader(s.lease, format) {
-			return SpecChange{}, fmt.Errorf("%s, which the leader, coordinator %s, is too old to support; "+
-				"nothing was changed; upgrade all coordinators first", setting, s.lease.Value)
-		}
-		index.Version = format
-	}
+	index := specIndex{Version: format, Rest: rec}
 	if s.ByGroup {
 		index.Rest, index.Parts = withoutGroups(rec), []string{}
 		for _, g := range rec.Spec.Groups {
@@ -161,9 +134,7 @@ func (s StoredSpec) Change(rec fleet.SpecRecord, revision string) (SpecChange, e
 			delete(index.Rest.Adopt, g.Name)
 		}
 	}
-	if s.ByGroup || index.Version >= extendedFormat {
-		head, err = json.Marshal(index)
-	}
+	head, err := json.Marshal(index)
 	for _, key := range slices.Sorted(maps.Keys(s.parts)) {
 		if !keep[key] {
 			c.sweep = append(c.sweep, consul.Delete(key))

@@ -202,7 +202,7 @@ func (ca *Cache) specOf(state *fleet.State, keys fleet.Keys, e consul.Entry, ent
 		noteProblem(state, e, err)
 		return nil
 	}
-	if index != nil && index.Version >= extendedFormat {
+	if index != nil {
 		noteOlderLeader(state, keys, entries, index.Version)
 	}
 	rec.Spec = rec.Spec.WithDefaults()
