@@ -2,35 +2,6 @@ package fleet
 
 import "slices"
 
-// NeedsNewerAdoption is reported as a refusal of every instance with ACL users or TLS. Commands and coordinators that
-// would adopt it without them refuse it instead, and all others skip the entry.
-const NeedsNewerAdoption = "it has ACL users or TLS; to adopt it, upgrade this command and all coordinators"
-
-// NeedsHostnameAdoption is like NeedsNewerAdoption, for an instance that announces a host name.
-const NeedsHostnameAdoption = "it announces a host name; to adopt it, upgrade this command and all coordinators"
-
-// NeedsClusterNameAdoption is like NeedsNewerAdoption, for a cluster instance that redirects clients to host names.
-const NeedsClusterNameAdoption = "it redirects to host names; to adopt it, upgrade this command and all coordinators"
-
-// NeedsUnitAdoption is like NeedsNewerAdoption, for an instance with DroppedLimits, or with a further address in Bind.
-const NeedsUnitAdoption = "it has its own addresses or unit limits; to adopt it, upgrade this command and all coordinators"
-
-// NarrowedByOlder is a warning that only older commands show, for an instance that listens on all addresses.
-const NarrowedByOlder = "it listens on all addresses of the host, and keeps them only if you adopt it with a newer redfleet command"
-
-// Warnings returns Warned without the entry that is meant for older versions.
-func (u Unmanaged) Warnings() []string {
-	return slices.DeleteFunc(slices.Clone(u.Warned), func(why string) bool { return why == NarrowedByOlder })
-}
-
-// Refusals returns Refused without the entries that are meant for older versions.
-func (u Unmanaged) Refusals() []string {
-	return slices.DeleteFunc(slices.Clone(u.Refused), func(why string) bool {
-		return why == NeedsNewerAdoption || why == NeedsHostnameAdoption || why == NeedsUnitAdoption ||
-			why == NeedsClusterNameAdoption
-	})
-}
-
 // UnmanagedUser is an ACL user of an unmanaged instance, other than default.
 type UnmanagedUser struct {
 	UserSpec

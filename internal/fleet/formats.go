@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -118,4 +119,31 @@ func (r *Report) UnmarshalJSON(b []byte) error {
 	}
 	r.Address, r.Hostname = Host(r.Address), Host(r.Hostname)
 	return nil
+}
+
+// An agent of 0.6.0 reports these texts so that even older programs refuse an adoption that they would get wrong.
+const (
+	// NeedsNewerAdoption marks an instance with ACL users or TLS.
+	NeedsNewerAdoption = "it has ACL users or TLS; to adopt it, upgrade this command and all coordinators"
+	// NeedsHostnameAdoption marks an instance that announces a host name. Adoption relies on it.
+	NeedsHostnameAdoption = "it announces a host name; to adopt it, upgrade this command and all coordinators"
+	// NeedsClusterNameAdoption marks a cluster instance that redirects clients to host names.
+	NeedsClusterNameAdoption = "it redirects to host names; to adopt it, upgrade this command and all coordinators"
+	// NeedsUnitAdoption marks an instance with DroppedLimits, or with a further address in Bind.
+	NeedsUnitAdoption = "it has its own addresses or unit limits; to adopt it, upgrade this command and all coordinators"
+	// NarrowedByOlder is a warning about an instance that listens on all addresses.
+	NarrowedByOlder = "it listens on all addresses of the host, and keeps them only if you adopt it with a newer redfleet command"
+)
+
+// Warnings returns Warned without the entry that is meant for older versions.
+func (u Unmanaged) Warnings() []string {
+	return slices.DeleteFunc(slices.Clone(u.Warned), func(why string) bool { return why == NarrowedByOlder })
+}
+
+// Refusals returns Refused without the entries that are meant for older versions.
+func (u Unmanaged) Refusals() []string {
+	return slices.DeleteFunc(slices.Clone(u.Refused), func(why string) bool {
+		return why == NeedsNewerAdoption || why == NeedsHostnameAdoption || why == NeedsUnitAdoption ||
+			why == NeedsClusterNameAdoption
+	})
 }
