@@ -3,7 +3,6 @@ package stored
 import (
 	"crypto/tls"
 	"encoding/json"
-	"os"
 	"path/filepath"
 	"testing"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/agent/positions"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/nodesconf"
@@ -125,29 +125,27 @@ func (r release) checkServer(store *state.Store, dataDir string, g fleet.Instanc
 	if err != nil || !disk.Dataset.Present || disk.NoRole && g.Cluster == nil {
 		t.Errorf("the files of %s are read as %+v, %v", g.ID, disk, err)
 	}
-	r.checkPosition(store, dir, g, disk.Files)
+	local := positions.Load(dataDir, store, &g, memory)
+	r.checkPosition(g.ID, local.AtRest(converge.Instance{Memory: memory, Disk: disk}))
 	if g.Cluster == nil {
 		checkKeys(t, load(t, dir, "appendonly yes"), "saved", "logged", "late")
 	}
 }
 
 // checkPosition checks that a copy is placed in the replication history that its agent last reported.
-func (r release) checkPosition(store *state.Store, dir string, g fleet.InstanceGoal, files newest.Files) {
-	var record newest.PositionRecord
-	var memory newest.Memory
-	errtest.Must(r.t, store.Copies(g.ID, &memory))
-	if r.since(withPositions) {
-		errtest.Must(r.t, json.Unmarshal(errtest.Value(os.ReadFile(filepath.Join(dir, "position.json"))), &record))
+func (r release) checkPosition(id fleet.InstanceID, got newest.Answer) {
+	if !got.Data || !got.Counts || got.Unrecorded == r.since(withPositions) {
+		r.t.Errorf("the copy of %s is read as %+v", id, got)
+	}
+	if !r.since(withPositions) {
+		return
 	}
 	const key = "redfleet/shop/report/n1"
 	report := decode[fleet.Report](r, key, r.records("consul")[key])
-	replID := report.Instance(g.ID).Redis.ReplID
-
-	got := newest.AtRest(record, memory, newest.Stopped{Node: "n1", Files: files, ReplID: replID})
-	if !got.Data || !got.Counts || got.Unrecorded == r.since(withPositions) {
-		r.t.Errorf("the copy of %s is read as %+v", g.ID, got)
-	}
-	if r.since(withPositions) && (got.ReplID != replID || got.Written == 0 || got.Written != record.Last().Written) {
-		r.t.Errorf("the position of %s is %+v, but its record has %+v and its report %s", g.ID, got.Position, record.Last(), replID)
+	replID := report.Instance(id).Redis.ReplID
+	name := "n1/data/" + string(id) + "/position.json"
+	record := parse[newest.PositionRecord](r.t, name, r.archive("node")[name].content)
+	if got.ReplID != replID || got.Written == 0 || got.Written != record.Last().Written {
+		r.t.Errorf("the position of %s is %+v, but its record has %+v and its report %s", id, got.Position, record.Last(), replID)
 	}
 }
