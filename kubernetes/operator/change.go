@@ -127,7 +127,8 @@ func (p *pass) apply(ctx context.Context) (bool, error) {
 	}
 	needsUpgrade := errors.As(f.failure, new(unsupportedError))
 	// A spec that is accepted just before the end of a rollout would start it again.
-	if f.attempt == attempt && f.failure != nil && (time.Now().Before(f.retryAt) || p.rolling() && needsUpgrade) {
+	tooEarly := time.Now().Before(f.retryAt) || p.rolling() && needsUpgrade
+	if f.attempt == attempt && f.failure != nil && tooEarly {
 		return false, f.failure
 	}
 	for _, member := range p.members {

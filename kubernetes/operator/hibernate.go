@@ -63,7 +63,8 @@ func (p *pass) shouldHibernate(ctx context.Context) (_ bool, refused error) {
 	running := func(op fleet.Operation) bool {
 		return !op.Halted && op.Paused == "" && op.Phase != fleet.OperationGrace
 	}
-	if !p.g.hibernating() && (p.isOpen(running) || p.g.Spec.Init != nil && !p.g.Status.Initialized && p.serving()) {
+	loadsInitialData := p.g.Spec.Init != nil && !p.g.Status.Initialized && p.serving()
+	if !p.g.hibernating() && (p.isOpen(running) || loadsInitialData) {
 		p.waitFor("the current change to finish before hibernating")
 		return false, nil
 	}

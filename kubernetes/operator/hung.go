@@ -66,7 +66,8 @@ func mayHang(pod *corev1.Pod, revision string) bool {
 func pingOutdated(ctx context.Context, members []*member, revision string) {
 	var pinging sync.WaitGroup
 	for _, m := range members {
-		if m.mayHang = mayHang(&m.pod, revision); m.mayHang {
+		m.mayHang = mayHang(&m.pod, revision)
+		if m.mayHang {
 			pinging.Go(func() { m.ping = ping(ctx, net.JoinHostPort(m.pod.Status.PodIP, strconv.Itoa(redisPort))) })
 		}
 	}

@@ -66,7 +66,9 @@ func (p *pass) ensureMembers(ctx context.Context, immediately bool) (outdated bo
 	repairsHang := p.raisesMemoryLimit(ctx) && !slices.ContainsFunc(members, isStuck)
 	for _, m := range members {
 		p.poll = p.poll || m.mayHang
-		replace := immediately || m.stuck != "" || (m.down || m.hung) && !broken || m.hung && repairsHang
+		servesNothing := m.down || m.hung
+		safeToReplace := servesNothing && !broken || m.hung && repairsHang
+		replace := immediately || m.stuck != "" || safeToReplace
 		if m.stuck != "" {
 			p.waitFor(fmt.Sprintf("pod %s (%s)", podOf(m.name), m.stuck))
 		}
@@ -121,7 +123,8 @@ func (p *pass) readMember(ctx context.Context, name string) (_ *member, err erro
 // stoppedServer returns a member's server if its agent reports that it is stopped or loading.
 func stoppedServer(r fleet.ReportRecord) *fleet.InstanceReport {
 	for _, i := range r.Report.Instances {
-		if r.Alive && i.Kind == fleet.KindRedis && (i.Unit.State != fleet.UnitActive || i.Redis != nil && i.Redis.Loading) {
+		loading := i.Redis != nil && i.Redis.Loading
+		if r.Alive && i.Kind == fleet.KindRedis && (i.Unit.State != fleet.UnitActive || loading) {
 			return &i
 		}
 	}

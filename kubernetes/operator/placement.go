@@ -146,7 +146,8 @@ func shardsOf(a fleet.Assessment) (shards []shardMembers) {
 			s.all, s.current = []string{m.Node}, []string{m.Node}
 		}
 		for _, r := range status.Replicas {
-			if s.all = append(s.all, r.Node); status.Master != nil && r.Link == "up" {
+			s.all = append(s.all, r.Node)
+			if status.Master != nil && r.Link == "up" {
 				s.current = append(s.current, r.Node)
 			}
 		}

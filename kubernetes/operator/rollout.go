@@ -83,5 +83,6 @@ func (p *pass) newPodsMayAccept(ctx context.Context, refusal error) bool {
 	})
 	unsupported, is := errors.AsType[unsupportedError](refusal)
 	moreMemory := unsupported.tooSmall && (p.raisesMemoryLimit(ctx) || p.rolling())
-	return is && p.serving() && !p.lowersMemoryLimit(ctx) && (unsupported.oldAgent || newImage || moreMemory)
+	rolloutHelps := unsupported.oldAgent || newImage || moreMemory
+	return is && p.serving() && !p.lowersMemoryLimit(ctx) && rolloutHelps
 }

@@ -86,9 +86,10 @@ func deservesEvent(was *metav1.Condition, c metav1.Condition) bool {
 // eventType returns Warning for a condition that needs attention. A change degrades the group as planned.
 func (p *pass) eventType(c metav1.Condition) string {
 	planned := p.isOpen(func(op fleet.Operation) bool { return !op.Halted && !op.Rotates() })
-	if slices.Contains([]string{"Down", "Invalid", "Refused", "Failed", "Halted", reasonSharedNode, reasonWarned}, c.Reason) ||
-		c.Reason == "Degraded" && !planned ||
-		c.Type == v1alpha1.ResourcesSufficient && c.Status == metav1.ConditionFalse {
+	alarming := []string{"Down", "Invalid", "Refused", "Failed", "Halted", reasonSharedNode, reasonWarned}
+	degradedUnplanned := c.Reason == "Degraded" && !planned
+	lacksResources := c.Type == v1alpha1.ResourcesSufficient && c.Status == metav1.ConditionFalse
+	if slices.Contains(alarming, c.Reason) || degradedUnplanned || lacksResources {
 		return corev1.EventTypeWarning
 	}
 	return corev1.EventTypeNormal

@@ -88,8 +88,8 @@ func (p *pass) zoneWarnings(ctx context.Context) (warnings []string) {
 
 func (g group) usesZones() bool {
 	s := g.Spec
-	return g.preferredMaster().Zone != "" || s.AnnounceZone || s.PreferLocalReads ||
-		s.TrafficDistribution != nil && *s.TrafficDistribution != "PreferSameNode"
+	routesByZone := s.TrafficDistribution != nil && *s.TrafficDistribution != "PreferSameNode"
+	return g.preferredMaster().Zone != "" || s.AnnounceZone || s.PreferLocalReads || routesByZone
 }
 
 func (g group) preferredMaster() fleet.PreferredMasterSpec {

@@ -87,7 +87,7 @@ func flatten(out map[string]any, path string, value any) {
 		}
 	case []any:
 		out[path] = "a list"
-		for i, element := range slices.DeleteFunc(v, carriesAudit) {
+		for i, element := range v {
 			flatten(out, fmt.Sprintf("%s[%s]", path, nameOf(i, element)), element)
 		}
 	default:
@@ -95,19 +95,11 @@ func flatten(out map[string]any, path string, value any) {
 	}
 }
 
-// carriesAudit reports whether element is an audit event. Later versions show these in `redfleet
-// audit`, but 0.1.0 lists them as events.
-func carriesAudit(element any) bool {
-	fields, _ := element.(map[string]any)
-	why, _ := fields["why"].(string)
-	return strings.HasPrefix(why, "via command line, from ")
-}
-
 func nameOf(i int, element any) string {
 	fields, _ := element.(map[string]any)
 	var names []string
 	for _, key := range identifyingFields {
-		if text, ok := fields[key].(string); ok && (key != "id" || fields["at"] == nil) { // 0.1.0 has no event IDs
+		if text, ok := fields[key].(string); ok {
 			names = append(names, text)
 		}
 	}

@@ -57,7 +57,8 @@ func (i invocation) report(ctx context.Context, s streams, c commandLine) error 
 	if err != nil {
 		return err
 	}
-	if r.Archive = name; name == "-" {
+	r.Archive = name
+	if name == "-" {
 		_, err = terminal.Raw(s.out).Write(archive)
 		name, s.out = "the archive to stdout", s.errOut
 	} else {
