@@ -89,9 +89,9 @@ func (s *Site) Spec() fleet.SpecRecord {
 	if err != nil || !found {
 		s.T.Fatalf("no spec in Consul (%v)", err)
 	}
-	rec, err := records.Decode[fleet.SpecRecord](entry.Key, entry.Value)
+	stored, err := records.SpecOf("shop", []consul.Entry{entry})
 	errtest.Must(s.T, err)
-	return rec
+	return stored.Record
 }
 
 // ShopRecord returns a spec with the group "main" on three nodes.

@@ -160,9 +160,9 @@ func (s *site) spec() fleet.SpecRecord {
 	if err != nil || !found {
 		s.t.Fatalf("no spec in Consul (%v)", err)
 	}
-	rec, err := records.Decode[fleet.SpecRecord](entry.Key, entry.Value)
+	stored, err := records.SpecOf("shop", []consul.Entry{entry})
 	errtest.Must(s.t, err)
-	return rec
+	return stored.Record
 }
 
 func (s *site) records() fleet.State {

@@ -106,9 +106,13 @@ func (w *World) editSpec(edit func(*fleet.SpecRecord), requests ...fleet.Operati
 	if err != nil {
 		return err
 	}
-	rec, err := records.Decode[fleet.SpecRecord](keys.Spec(), entry.Value)
+	stored, err := records.SpecOf(fleetName, []consul.Entry{entry})
 	if err != nil {
 		return err
+	}
+	rec := stored.Record
+	if rec.Format == 0 {
+		return records.ErrEmpty
 	}
 	edit(&rec)
 	value, err := records.Encode(rec)

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 )
@@ -268,12 +270,12 @@ func (w *World) withMembers(spec fleet.Spec) fleet.Spec {
 // sameMembers copies the nodes of the stored spec into spec, because apply refuses any others.
 func (w *World) sameMembers(spec fleet.Spec) fleet.Spec {
 	rec := w.consul.request(http.MethodGet, "/v1/kv/"+keys.Spec()+"?raw", nil)
-	var now fleet.SpecRecord
-	if rec.Code != http.StatusOK || json.Unmarshal(rec.Body.Bytes(), &now) != nil {
+	stored, err := records.SpecOf(fleetName, []consul.Entry{{Key: keys.Spec(), Value: rec.Body.Bytes()}})
+	if rec.Code != http.StatusOK || err != nil {
 		return w.withMembers(spec)
 	}
 	for i, g := range spec.Groups {
-		if there, ok := now.Spec.Group(g.Name); ok {
+		if there, ok := stored.Record.Spec.Group(g.Name); ok {
 			spec.Groups[i].Nodes, spec.Groups[i].Sentinel.Nodes = there.Nodes, there.Sentinel.Nodes
 			spec.Groups[i].Sentinel.Quorum, spec.Groups[i].Prefer = there.Sentinel.Quorum, there.Prefer
 			spec.Groups[i] = spec.Groups[i].WithUsersOf(there).WithTLSOf(there)
