@@ -148,7 +148,8 @@ func (r release) checkRoute(route fleet.Route) {
 		return
 	}
 	key := errtest.Value(secret.ParseKey("proxy.key", r.archive("keys")["keys/proxy.key"].content))
-	issuer, err := pki.DecryptIssuer(errtest.Value(key.ForProxy(route.Group)), fleet.Secret{Group: route.Group, TLS: route.Certificates})
+	key = errtest.Value(key.ForProxy(route.Group))
+	issuer, err := pki.DecryptIssuer(key, fleet.Secret{Group: route.Group, TLS: route.Certificates})
 	if issuer == nil {
 		r.t.Errorf("the route of %s has no issuer: %v", route.Group, err)
 	}
