@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"slices"
 	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -45,9 +44,7 @@ func (g group) backupOwner(o backupOwner, fleetID string, schedule *batchv1.Cron
 	if o.Namespace != g.Namespace {
 		o = backupOwner{Namespace: g.Namespace, Copy: o.Namespace != ""}
 	}
-	for _, c := range schedule.Spec.JobTemplate.Spec.Template.Spec.Containers {
-		o.Flat = o.Flat || g.Spec.Backup != nil && metav1.IsControlledBy(schedule, g) && slices.Contains(c.Command, g.Spec.Backup.URL)
-	}
+	o.Flat = o.Flat || g.schedulesFlatBackups(schedule)
 	if o.Fleet != fleetID { // a group that starts with other data must not expire its predecessor's backups
 		o.Fleet = fleetID
 		if o.ID == "" || !g.restoresItself() {

@@ -22,10 +22,6 @@ import (
 	"github.com/redfleet/redfleet/kubernetes/api/v1alpha1"
 )
 
-// derivesKey marks the records of a group whose maxmemory follows its memory limit. A group of 0.3.0 lacks it, and may
-// already hold more data than that would allow. annotationDerives repeats it on the key Secret, for a recovery.
-const derivesKey, annotationDerives = "kubernetes/derives-maxmemory", "redfleet.io/derives-maxmemory"
-
 // overhead is the memory that the agent, the sentinel and an empty server need.
 const overhead = 64 << 20
 
