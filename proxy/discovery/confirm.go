@@ -41,11 +41,6 @@ func (po *poller) readWitness(ctx context.Context) {
 	}
 }
 
-// nodeTimeout returns the cluster's node timeout. The route of an earlier release lacks it.
-func (w *Watcher) nodeTimeout() time.Duration {
-	return cmp.Or(w.group.NodeTimeout, fleet.DefaultNodeTimeout).Std()
-}
-
 // applyLeases passes a cluster's write leases to the route, and logs when writes are held and when they resume.
 func (w *Watcher) applyLeases(leases routing.Leases) {
 	switch held, was := len(leases.Held) > 0, len(w.leases.Held) > 0; {

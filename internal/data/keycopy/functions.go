@@ -128,22 +128,3 @@ func copyFunctions(ctx context.Context, from, to *Side, deleteOthers, keep bool)
 		return nil
 	})
 }
-
-func list(reply any) []any {
-	items, _ := reply.([]any)
-	return items
-}
-
-func replyText(reply any) string {
-	s, _ := reply.(string)
-	return s
-}
-
-// fields converts a reply of name-value pairs to a map.
-func fields(reply any) map[string]any {
-	all := map[string]any{}
-	for items := list(reply); len(items) >= 2; items = items[2:] {
-		all[replyText(items[0])] = items[1]
-	}
-	return all
-}

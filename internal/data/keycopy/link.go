@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -170,4 +171,30 @@ func (l *link) wrapError(ctx context.Context, what any, err error) error {
 		}
 	}
 	return fmt.Errorf("%w: %v on %s: %w", ErrChanged, what, l.server, err)
+}
+
+// hasCode reports whether err is an error reply that begins with one of the codes.
+func hasCode(err error, codes ...string) bool {
+	var reply goredis.Error
+	return errors.As(err, &reply) &&
+		slices.ContainsFunc(codes, func(code string) bool { return strings.HasPrefix(reply.Error()+" ", code+" ") })
+}
+
+func list(reply any) []any {
+	items, _ := reply.([]any)
+	return items
+}
+
+func replyText(reply any) string {
+	s, _ := reply.(string)
+	return s
+}
+
+// fields converts a reply of name-value pairs to a map.
+func fields(reply any) map[string]any {
+	all := map[string]any{}
+	for items := list(reply); len(items) >= 2; items = items[2:] {
+		all[replyText(items[0])] = items[1]
+	}
+	return all
 }

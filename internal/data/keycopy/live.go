@@ -319,10 +319,6 @@ func (c *comparison) sameExpiry(ours, theirs int64) bool {
 	return nearExpiry(ours, theirs, expiryTolerance)
 }
 
-func nearExpiry(a, b, tolerance int64) bool {
-	return a == b || min(a, b) > 0 && max(a-b, b-a) <= tolerance
-}
-
 // whileBusy repeats read while a server refuses it because of a script, for at most a pipeline's timeout.
 func whileBusy(ctx context.Context, read func() error) error {
 	for end := time.Now().Add(pipelineTimeout); ; {

@@ -3,8 +3,6 @@ package keycopy
 import (
 	"context"
 	"slices"
-
-	"github.com/redfleet/redfleet/internal/format/rdb"
 )
 
 // maxScreened keeps a batch of the first pass within batchBytes.
@@ -55,15 +53,6 @@ func (b batch) readSmall(ctx context.Context, sizes []int64) []value {
 		return make([]value, len(b.names))
 	}
 	return values
-}
-
-// sameBytes reports whether w is stored as v, which exists, apart from the order of a hash table.
-func sameBytes(v, w value) bool {
-	if v.plain || w.plain || w.missing() {
-		return v.plain == w.plain && v.payload == w.payload
-	}
-	a, b := v.payload[:len(v.payload)-footer], w.payload[:len(w.payload)-footer]
-	return a == b || rdb.SameTable(a, b)
 }
 
 // absentFromMaster returns the keys of a replica that the master may lack.

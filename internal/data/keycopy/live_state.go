@@ -3,15 +3,9 @@ package keycopy
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
-	"fmt"
-	"hash"
 	"maps"
-	"slices"
 	"strings"
 	"time"
-
-	goredis "github.com/redis/go-redis/v9"
 )
 
 // measure returns the reply to MEMORY USAGE for each key. The sample is large enough to notice a few huge elements in
@@ -29,17 +23,6 @@ func sizeOf(measured reply) int64 {
 		return unknownSize
 	}
 	return max(measured.number, 0)
-}
-
-// where returns the keys that keep selects, with their positions in b.
-func (b batch) where(keep func(i int) bool) (some batch, at []int) {
-	some = batch{from: b.from, db: b.db}
-	for i, name := range b.names {
-		if keep(i) {
-			some.names, at = append(some.names, name), append(at, i)
-		}
-	}
-	return some, at
 }
 
 // state is a key on one server, in a form that does not depend on its encoding.
@@ -185,47 +168,6 @@ func (b batch) addReplicatedDigests(ctx context.Context, all []state, at []int) 
 	return err
 }
 
-// hashWithoutCache hashes a string. It skips the header of a HyperLogLog, in which PFCOUNT on a replica caches a count.
-func (c *bulkConn) hashWithoutCache(h hash.Hash, head reply) error {
-	const magic, encodingBytes, headerBytes = "HYLL", 8, 16
-	if head.number >= headerBytes {
-		if header, err := c.in.Peek(headerBytes); err == nil && string(header[:len(magic)]) == magic {
-			h.Write(header[:encodingBytes])
-			_, _ = c.in.Discard(headerBytes) // they are buffered
-			head.number -= headerBytes
-		}
-	}
-	return c.hashString(h, head)
-}
-
-// eachItem calls visit with the head of each item of an array. visit must read the rest of the item.
-func (c *bulkConn) eachItem(array reply, visit func(i int64, head reply) error) (err error) {
-	for i := int64(0); err == nil && i < array.number; i++ {
-		var head reply
-		if err = c.readHead(&head); err == nil {
-			err = visit(i, head)
-		}
-	}
-	return err
-}
-
-// hashReply reads the rest of a reply, and adds it to h unless h is nil.
-func (c *bulkConn) hashReply(h hash.Hash, head reply) (err error) {
-	switch {
-	case head.kind == '$' && head.number >= 0 && h == nil:
-		_, err = c.in.Discard(int(head.number) + len("\r\n"))
-		return err
-	case head.kind == '$' && head.number >= 0:
-		return c.hashString(h, head)
-	case h != nil:
-		fmt.Fprint(h, head.kind, head.number, head.text)
-	}
-	if head.kind == '*' {
-		err = c.eachItem(head, func(_ int64, item reply) error { return c.hashReply(h, item) })
-	}
-	return err
-}
-
 // absent is the result of differs for a key that neither server has, or that is about to expire.
 const absent = "absent"
 
@@ -284,13 +226,6 @@ func compareModuleStates(v, w state) string {
 		return OtherValue
 	}
 	return NotCompared
-}
-
-// hasCode reports whether err is an error reply that begins with one of the codes.
-func hasCode(err error, codes ...string) bool {
-	var reply goredis.Error
-	return errors.As(err, &reply) &&
-		slices.ContainsFunc(codes, func(code string) bool { return strings.HasPrefix(reply.Error()+" ", code+" ") })
 }
 
 // isRedirect reports whether a cluster's server has refused a key because its slot is moving or has moved.

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"github.com/redfleet/redfleet/internal/format/rdb"
 )
 
 // ModuleType is a module's data type, with one of its keys.
@@ -72,15 +70,4 @@ func (s *Side) hasModulesOf(other *Side) bool {
 		}
 	}
 	return true
-}
-
-// moduleField begins the field that parseInfo adds for each module.
-const moduleField = "module:name="
-
-// compareInModule reports whether two payloads are values of one module type that are known to be equal, or to differ.
-func compareInModule(v, w value) (equal, differ bool) {
-	if v.payload[0] != moduleType || w.payload[0] != moduleType {
-		return false, false
-	}
-	return rdb.CompareModuleValues(v.payload[1:len(v.payload)-footer], w.payload[1:len(w.payload)-footer])
 }

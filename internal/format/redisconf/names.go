@@ -3,8 +3,6 @@ package redisconf
 import (
 	"slices"
 	"strings"
-
-	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // perMaster reports whether a Sentinel directive takes a master name as its first argument.
@@ -17,17 +15,6 @@ func perMaster(sub string) bool {
 		return true
 	}
 	return false
-}
-
-// WithoutAliases removes aliases of the same directive, which groups from earlier versions can contain.
-// The last one wins, as in the engine.
-func WithoutAliases(config fleet.Directives) fleet.Directives {
-	out, last := fleet.Directives{}, map[string]string{}
-	for _, name := range config.Names() {
-		delete(out, last[Canonical(name)])
-		out[name], last[Canonical(name)] = config[name], name
-	}
-	return out
 }
 
 // Canonical returns the lower-case alias of a directive that Redis 6.2 to 8 and Valkey all accept.

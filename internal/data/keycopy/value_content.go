@@ -4,12 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
-	"reflect"
 	"slices"
-	"strconv"
-	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 )
@@ -47,26 +43,6 @@ type part struct {
 	expires int64
 	// optional parts are compared only if both servers report them, because older versions do not.
 	optional bool
-}
-
-// withoutExpiring removes the fields that have expired or are about to. A hash without fields does not exist.
-func (c content) withoutExpiring(now time.Time) content {
-	maps.DeleteFunc(c.parts, func(_ string, p part) bool { return value{expires: p.expires}.expiresSoon(now) })
-	if c.kind == "hash" && len(c.parts) == 0 {
-		return content{kind: noKey}
-	}
-	return c
-}
-
-func (c content) equal(other content) bool { return c.within(other) && other.within(c) }
-
-func (c content) within(other content) bool {
-	for name, p := range c.parts {
-		if q, has := other.parts[name]; (has || !p.optional) && !reflect.DeepEqual(p, q) {
-			return false
-		}
-	}
-	return true
 }
 
 // contents reads the values of some keys.
@@ -186,30 +162,6 @@ func (sh *shard) hashParts(ctx context.Context, db int, name string, pairs []any
 		parts[replyText(pairs[2*i])] = p
 	}
 	return parts, nil
-}
-
-// streamParts leaves out statistics, consumers' idle times and idempotency IDs, which each server expires on its own.
-func streamParts(stream map[string]any) map[string]part {
-	parts := map[string]part{}
-	add := func(prefix string, from map[string]any, names ...string) {
-		for _, name := range names {
-			if v, has := from[name]; has {
-				parts[prefix+name] = part{value: v, optional: true}
-			}
-		}
-	}
-	add("", stream, "last-generated-id", "entries", "entries-added", "max-deleted-entry-id", "idmp-duration", "idmp-maxsize")
-	for _, g := range list(stream["groups"]) {
-		group := fields(g)
-		var consumers []any
-		for _, consumer := range list(group["consumers"]) {
-			consumers = append(consumers, fields(consumer)["name"])
-		}
-		prefix := strconv.Quote(replyText(group["name"]))
-		parts[prefix] = part{value: consumers}
-		add(prefix, group, "last-delivered-id", "pending") // not entries-read, which Redis 7.0 does not replicate
-	}
-	return parts
 }
 
 // vectorParts reads each element's vector and attributes. The links between them are an index, and are not compared.

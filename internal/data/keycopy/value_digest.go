@@ -112,3 +112,44 @@ func (c *bulkConn) hashString(h hash.Hash, head reply) error {
 	}
 	return nil
 }
+
+// hashWithoutCache hashes a string. It skips the header of a HyperLogLog, in which PFCOUNT on a replica caches a count.
+func (c *bulkConn) hashWithoutCache(h hash.Hash, head reply) error {
+	const magic, encodingBytes, headerBytes = "HYLL", 8, 16
+	if head.number >= headerBytes {
+		if header, err := c.in.Peek(headerBytes); err == nil && string(header[:len(magic)]) == magic {
+			h.Write(header[:encodingBytes])
+			_, _ = c.in.Discard(headerBytes) // they are buffered
+			head.number -= headerBytes
+		}
+	}
+	return c.hashString(h, head)
+}
+
+// eachItem calls visit with the head of each item of an array. visit must read the rest of the item.
+func (c *bulkConn) eachItem(array reply, visit func(i int64, head reply) error) (err error) {
+	for i := int64(0); err == nil && i < array.number; i++ {
+		var head reply
+		if err = c.readHead(&head); err == nil {
+			err = visit(i, head)
+		}
+	}
+	return err
+}
+
+// hashReply reads the rest of a reply, and adds it to h unless h is nil.
+func (c *bulkConn) hashReply(h hash.Hash, head reply) (err error) {
+	switch {
+	case head.kind == '$' && head.number >= 0 && h == nil:
+		_, err = c.in.Discard(int(head.number) + len("\r\n"))
+		return err
+	case head.kind == '$' && head.number >= 0:
+		return c.hashString(h, head)
+	case h != nil:
+		fmt.Fprint(h, head.kind, head.number, head.text)
+	}
+	if head.kind == '*' {
+		err = c.eachItem(head, func(_ int64, item reply) error { return c.hashReply(h, item) })
+	}
+	return err
+}

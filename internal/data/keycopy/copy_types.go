@@ -126,17 +126,6 @@ func (c *typeCheck) try(ctx context.Context, r rejection, payload string) (*reje
 	return nil, nil
 }
 
-// types returns the reply to TYPE for each key.
-func (b batch) types(ctx context.Context) ([]reply, error) {
-	replies, err := b.askEach(ctx, "TYPE")
-	for i := 0; err == nil && i < len(replies); i++ {
-		if err = replies[i].err(); err != nil {
-			err = b.from.wrapError(ctx, fmt.Sprint("TYPE of ", Key{b.db, b.names[i]}), err)
-		}
-	}
-	return replies, err
-}
-
 // rejectedKey explains why the server rejected a key in the middle of a copy.
 func (sh *shard) rejectedKey(ctx context.Context, from *shard, key Key, payload string) error {
 	types, err := batch{from, key.DB, []string{key.Name}}.types(ctx)

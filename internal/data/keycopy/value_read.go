@@ -378,3 +378,30 @@ func (r reply) unixMilli() (_ int64, ok bool) {
 	}
 	return parts[0]*1000 + parts[1]/1000, true
 }
+
+// types returns the reply to TYPE for each key.
+func (b batch) types(ctx context.Context) ([]reply, error) {
+	replies, err := b.askEach(ctx, "TYPE")
+	for i := 0; err == nil && i < len(replies); i++ {
+		if err = replies[i].err(); err != nil {
+			err = b.from.wrapError(ctx, fmt.Sprint("TYPE of ", Key{b.db, b.names[i]}), err)
+		}
+	}
+	return replies, err
+}
+
+// lacksDatabase reports whether the server has no database db.
+func (sh *shard) lacksDatabase(ctx context.Context, db int) bool {
+	return db != 0 && isReply(sh.client(db).Ping(ctx).Err())
+}
+
+// where returns the keys that keep selects, with their positions in b.
+func (b batch) where(keep func(i int) bool) (some batch, at []int) {
+	some = batch{from: b.from, db: b.db}
+	for i, name := range b.names {
+		if keep(i) {
+			some.names, at = append(some.names, name), append(at, i)
+		}
+	}
+	return some, at
+}
