@@ -45,7 +45,7 @@ func (p *proxy) frontends() []frontend {
 }
 
 // mergeInherited returns the addresses that route inherits, including cached ones that no stored route has taken back.
-// A route can lack them because Consul was restored, or because the leader is of release 0.5.0 or earlier.
+// A route can lack them because Consul was restored.
 func mergeInherited(cached, route fleet.Route, stored map[string]fleet.Route) []fleet.InheritedAddress {
 	merged := slices.Clip(route.Inherited)
 	for _, old := range cached.Inherited {

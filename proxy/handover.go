@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/tls"
 	"encoding/gob"
 	"errors"
@@ -33,7 +32,7 @@ type groupState struct {
 	Route   fleet.Route
 	Knew    discovery.State
 	Clients relay.Frozen
-	// Name is that of the frontend. It is empty if the state comes from release 0.5.0 or earlier.
+	// Name is that of the frontend.
 	Name string
 }
 
@@ -140,7 +139,7 @@ func receiveHandover(packed *os.File, log logrus.FieldLogger) *handover {
 
 func (h *handover) claimGroup(f frontend) (groupState, relay.Handshakes) {
 	for _, g := range h.Groups {
-		if g.Route.GroupID == f.route.GroupID && g.Route.Group == f.route.Group && cmp.Or(g.Name, g.Route.Group) == f.name {
+		if g.Route.GroupID == f.route.GroupID && g.Route.Group == f.route.Group && g.Name == f.name {
 			pending := h.handshakes[f.name]
 			delete(h.handshakes, f.name)
 			h.claimed += len(g.Clients.Sessions) + len(pending)

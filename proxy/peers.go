@@ -50,7 +50,7 @@ func (p *proxy) report() fleet.ProxyReport {
 		if _, known := p.routes[name]; !known && !slices.ContainsFunc(p.groups, func(g *group) bool { return g.name == name }) {
 			r.Groups = append(r.Groups, fleet.ProxyGroup{Group: name, State: fleet.RouteWrong,
 				Keys: p.keyOrigins(name), PasswordFile: p.Config.Group[name].PasswordFile != "",
-				Why: "no route for this group: the group has not served yet, or no coordinator with proxy support has been leader since"})
+				Why: "no route for this group: the group has not served yet, or no coordinator has been leader since"})
 		}
 	}
 	return r

@@ -109,7 +109,7 @@ func MergeRoute(cached, route fleet.Route) fleet.Route {
 	switch {
 	case cached.GroupID != route.GroupID:
 		return route
-	case route.TLS.Step < cached.TLS.Step: // Consul was restored, or the leader predates TLS support
+	case route.TLS.Step < cached.TLS.Step: // Consul was restored
 		route.TLS, route.Certificates = cached.TLS, cached.Certificates
 	case route.TLS.Certified() && route.Certificates == nil: // the coordinator lacks the fleet key
 		route.Certificates = cached.Certificates

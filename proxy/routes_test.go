@@ -17,10 +17,10 @@ func TestOlderRouteKeepsTLS(t *testing.T) {
 		id           string
 		stored, want fleet.TLSMode
 	}{
-		"an older coordinator's": {"a", fleet.TLSMode{}, on},
-		"from a snapshot":        {"a", fleet.TLSMode{Stage: fleet.TLSPrepared, Step: 1}, on},
-		"the way back":           {"a", off, off},
-		"another group":          {id: "b"},
+		"from before TLS": {"a", fleet.TLSMode{}, on},
+		"from a snapshot": {"a", fleet.TLSMode{Stage: fleet.TLSPrepared, Step: 1}, on},
+		"the way back":    {"a", off, off},
+		"another group":   {id: "b"},
 	} {
 		p := &proxy{routes: map[string]fleet.Route{"main": {GroupID: "a", TLS: on, Certificates: &fleet.Certificates{}}}}
 		p.Config.StateDir = t.TempDir()

@@ -56,7 +56,7 @@ func noLocalReads(route fleet.Route, zone string) string {
 	case zone == "":
 		return "the proxy has no zone; set zone in proxy.toml or, on Kubernetes, label its node"
 	case len(zones) == 0:
-		return "the proxy has not received the servers' zones; check Consul, and upgrade the coordinators"
+		return "the proxy has not received the servers' zones; check Consul and the coordinators"
 	case len(named) == 0:
 		return "the group's nodes have no zones; set zone in their agent.toml"
 	case !slices.Contains(named, zone):
@@ -66,8 +66,8 @@ func noLocalReads(route fleet.Route, zone string) string {
 	return ""
 }
 
-// mergeZones returns the zones of a route, and the cached ones of servers for which it has no entry. A leader of an
-// earlier release publishes none.
+// mergeZones returns the zones of a route, and the cached ones of servers for which it has no entry. A route lacks the
+// nodes that have no report.
 func mergeZones(cached, route fleet.Route) map[string]string {
 	zones := map[string]string{}
 	for _, s := range route.Servers {

@@ -98,7 +98,7 @@ func TestLocalReads(t *testing.T) {
 	awaitReadsFrom(t, c, "k", remote, "the replica that is not drained")
 	route.Drained, route.Zones = nil, nil
 	s.publish(route)
-	awaitReadsFrom(t, c, "k", local, "the local replica under an earlier leader")
+	awaitReadsFrom(t, c, "k", local, "the local replica, although the route has no zones")
 
 	config.Consul.Address = proxytest.Host + ":1"
 	inherited := replace()

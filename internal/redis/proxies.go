@@ -147,10 +147,7 @@ func (n Network) Attend(ctx context.Context, master fleet.Addr, password string)
 
 // AttendLapsing is like Attend for a proxy that lets its write lease lapse before a failover.
 func (n Network) AttendLapsing(ctx context.Context, master fleet.Addr, password string) (*Presence, error) {
-	if p, err := n.attend(ctx, master, password, noticeChannel, writersChannel, lapseChannel); err == nil {
-		return p, nil
-	}
-	return n.Attend(ctx, master, password) // an older agent does not grant the channel
+	return n.attend(ctx, master, password, noticeChannel, writersChannel, lapseChannel)
 }
 
 func (n Network) attend(ctx context.Context, master fleet.Addr, password string, channels ...string) (*Presence, error) {

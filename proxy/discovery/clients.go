@@ -23,7 +23,7 @@ func (w *Watcher) PublishClients(ctx context.Context) {
 		}
 		if published, at, withdraw = c, time.Now(), func() {}; c.clients > 0 {
 			trying, cancel := context.WithTimeout(ctx, countInterval)
-			withdraw, _ = w.network().PublishClients(trying, c.master, c.password, c.clients) // an older agent grants no permission
+			withdraw, _ = w.network().PublishClients(trying, c.master, c.password, c.clients) // it serves only statistics
 			cancel()
 		}
 		withdrawPrevious()

@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// nodeTimeout returns the cluster's node timeout. The route of an earlier release lacks it.
+// nodeTimeout returns the cluster's node timeout. A route that was saved before 0.6.0 lacks it.
 func (w *Watcher) nodeTimeout() time.Duration {
 	return cmp.Or(w.group.NodeTimeout, fleet.DefaultNodeTimeout).Std()
 }

@@ -111,7 +111,7 @@ func TestReloadCancelsBlockedCommands(t *testing.T) {
 		t.Errorf("%d commands were cancelled, and %v elements are left", n, left)
 	}
 
-	r.master.Do("ACL", "SETUSER", string(fleet.ForProxy), "-client|unblock") // as an older agent sets it
+	r.master.Do("ACL", "SETUSER", string(fleet.ForProxy), "-client|unblock") // the command cannot be cancelled
 	plain.Send("BRPOP empty 0")
 	r.awaitBlocked(r.master, 1)
 	r.replace(redistest.Timeout, func() {})

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/format/resp"
 	"github.com/redfleet/redfleet/proxy/poll"
 )
 
@@ -15,10 +14,10 @@ import (
 // Other versions decode it, so fields must keep their names and meanings.
 type Frozen struct {
 	Sessions []frozenSession
-	// Scripts holds the default user's scripts. RecordsScripts is false if the sending version did
-	// not record all scripts.
-	Scripts        []string
-	UserScripts    map[string][]string
+	// Scripts holds the default user's scripts.
+	Scripts     []string
+	UserScripts map[string][]string
+	// RecordsScripts is always true. Without it, a proxy of 0.6.0 assumes that scripts are missing.
 	RecordsScripts bool
 	// Interrupted counts the subscriptions that ended with a TLS connection.
 	Interrupted map[subscription]int
@@ -222,10 +221,6 @@ func (s *session) freeze(keep func(poll.Socket) uint64) (frozenSession, bool) {
 	if s.gaveUp {
 		return f, false
 	}
-	if t := s.Transaction; t != nil && t.Unanswered { // an earlier release would never answer it
-		s.push([]byte(resp.OK))
-		t.Unanswered = false
-	}
 	f.In = slices.Concat(f.In, s.in.data, s.in.backlog.drain(&s.relay.pool))
 	f.Out = s.out.drain(&s.relay.pool)
 	on := map[*link][]subscription{}
@@ -261,7 +256,6 @@ func (r *Relay) Thaw(f Frozen, find func(uint64) net.Conn) {
 		for _, fs := range f.Sessions {
 			if conn := find(fs.Socket); conn != nil {
 				r.stats.Accepted++
-				fs.State.Scripts.Incomplete = fs.State.Scripts.Incomplete || !f.RecordsScripts
 				if s := r.addSession(conn, fs.State); s != nil {
 					s.thaw(fs, find)
 				}
@@ -283,7 +277,6 @@ func (s *session) thaw(f frozenSession, find func(uint64) net.Conn) {
 		l := &link{relay: r, key: s.keyTo(to), server: to, owner: s, ready: true, usedAt: r.now, serverState: fl.Use}
 		s.links, l.Subscriptions = append(s.links, l), 0
 		r.links.add(l)
-		r.synchronous = r.synchronous || l.ReplID != "" // 0.4.0 lacks Frozen.Synchronous
 		l.thaw(fl)
 		if conn := find(fl.Socket); conn != nil {
 			l.local = addrPort(conn.LocalAddr())

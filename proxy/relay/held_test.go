@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"net"
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/format/resp"
@@ -95,14 +94,4 @@ func TestStepReadingPausesAtTheLimit(t *testing.T) {
 	s.resumeLinks()
 	s.want("reads below the limit", socket.reads, 1)
 	s.want("still paused", l.held.paused, false)
-}
-
-func TestStepHandoverFrom040KeepsHolding(t *testing.T) {
-	for replID, holds := range map[string]bool{"first": true, "": false} {
-		s := newStepper(t)
-		s.synchronous = false
-		frozen := frozenSession{Links: []frozenLink{{Server: s.master.addr, Use: serverState{ReplID: replID}}}}
-		(&session{relay: s.Relay}).thaw(frozen, func(uint64) net.Conn { return nil })
-		s.want("replies are held", s.synchronous, holds)
-	}
 }

@@ -80,8 +80,7 @@ func (s *session) layoutTag() uint64 {
 	for i, sh := range r.shards {
 		fmt.Fprintln(sum, r.processID(s.serverOf(sh)), r.route.Shards[i].Slots)
 	}
-	// Version 0.2.0 reads the low byte as the shard. With the top bit set it rejects the cursor
-	// instead of misreading it.
+	// A client may continue at another proxy, so all versions must compute the same tag. It is never below 128.
 	high, low := sum.Sum32()>>16%255, sum.Sum32()%uint32(max(1, 128-len(r.shards)))
 	return uint64(high<<8 + 128 + low)
 }

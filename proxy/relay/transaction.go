@@ -30,7 +30,7 @@ type transaction struct {
 	Unchecked, Own, CallsByHash, FlushesScripts bool
 	// These set the request flags unknown and setsState.
 	Unknown, SetsState bool
-	// NonWrites counts the commands that lack the request flag writes. Earlier releases hand over 0.
+	// NonWrites counts the commands that lack the request flag writes.
 	NonWrites int
 	// Flush is the name of its last FLUSHALL or FLUSHDB.
 	Flush string

@@ -117,7 +117,7 @@ func TestLapse(t *testing.T) {
 		},
 		"every proxy must have been known to let its lease lapse just before the silence": func(p *proxy) {
 			p.pollUntil(5000)
-			p.poll(unreported(5200, 0).with(allLapseAt(time.Time{}))) // an older proxy is registered
+			p.poll(unreported(5200, 0).with(allLapseAt(time.Time{}))) // a proxy whose lease does not lapse is registered
 			p.fork().expect(replaced(5300), fence)
 			p.poll(unreported(5200, 0).with(allLapseAt(at(-2251))))
 			p.fork().expect(replaced(5300), fence)

@@ -73,7 +73,7 @@ type Server struct {
 	ReplID, ReplID2      string
 	Offset, SecondOffset int64
 	// AllLapseAt is the time of the last answered query, if all proxies registered at this master then let their leases
-	// lapse. Earlier releases do not.
+	// lapse.
 	AllLapseAt time.Time
 }
 

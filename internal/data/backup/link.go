@@ -114,8 +114,7 @@ func (l *link) handshake(servers shards.Servers, source redis.Info, from Positio
 	return nil
 }
 
-// replconfCommand returns the REPLCONF handshake. Its port is not 0, which would make an older agent's
-// report unreadable.
+// replconfCommand returns the REPLCONF handshake. Its address and port are placeholders.
 //
 // It sends Valkey the source's own version. Without one, Valkey 9 writes an older RDB format, and
 // aborts the snapshot at the first key that this format cannot hold. Redis and Valkey 7 reject the

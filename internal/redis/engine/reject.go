@@ -57,8 +57,8 @@ func complaintIn(err error, session []*probe) (at, line int, complaint string) {
 	return -1, 0, ""
 }
 
-// UnknownDirective follows the engine's name in the problem of a directive that it does not have. Agents of all
-// releases send this text in their verdicts, so it must not change.
+// UnknownDirective follows the engine's name in the problem of a directive that it does not have. Agents of 0.6.0
+// send this text in their verdicts too, so it must not change.
 const UnknownDirective = " does not know this directive"
 
 // reject records why the engine rejected a probe.
