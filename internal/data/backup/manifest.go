@@ -86,16 +86,11 @@ type Proof struct {
 }
 
 // CountMismatch begins the Problem of a backup that is intact, but has other key counts than its master had. Stored
-// results contain this text, or countMismatchV020 if release 0.2.0 wrote them.
-const (
-	CountMismatch     = "the key counts do not match the backup manifest"
-	countMismatchV020 = "its keys are not those that were counted when it was taken"
-)
+// results contain this text.
+const CountMismatch = "the key counts do not match the backup manifest"
 
 // intact reports whether the verification found nothing wrong except key counts.
-func (p Proof) intact() bool {
-	return p.OK || strings.Contains(p.Problem, CountMismatch) || strings.Contains(p.Problem, countMismatchV020)
-}
+func (p Proof) intact() bool { return p.OK || isCountMismatch(p.Problem) }
 
 func (m *Manifest) pieces() (all []Piece) {
 	for _, s := range m.Shards {

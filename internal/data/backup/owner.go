@@ -16,24 +16,23 @@ import (
 
 // markForeign sets Entry.Foreign. The key identifies a fleet, unless manifests show that several fleets use it.
 func (r *Repo) markForeign(ctx context.Context, backups []Entry) {
-	ofKey, ofGroup, shared := map[string]string{}, map[string]string{}, map[string]bool{}
+	ofKey, shared := map[string]string{}, map[string]bool{}
 	for _, e := range backups {
 		if m := e.Manifest; m != nil && m.FleetID != "" {
 			ofKey[m.signer] = cmp.Or(ofKey[m.signer], m.FleetID)
-			ofGroup[m.GroupID] = m.FleetID
 			if ofKey[m.signer] != m.FleetID {
 				shared[m.signer] = true
 			}
 		}
 	}
-	own := ""
+	own, fleets := "", fleetsOfGroups(backups)
 	if r.FleetID != nil && len(shared) > 0 {
 		own = r.FleetID(ctx)
 	}
 	for i, e := range backups {
 		backups[i].Foreign = errors.Is(e.problem, secret.ErrWrongKey)
-		if m := e.Manifest; m != nil && shared[m.signer] { // manifests up to release 0.3.0 name only the group
-			backups[i].Foreign = own == "" || cmp.Or(m.FleetID, ofGroup[m.GroupID]) != own
+		if m := e.Manifest; m != nil && shared[m.signer] {
+			backups[i].Foreign = own == "" || fleets.of(m) != own
 		}
 	}
 }
