@@ -1,8 +1,6 @@
 package rdb
 
 import (
-	"bufio"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"strconv"
@@ -19,108 +17,7 @@ const (
 	encInt8, encInt16, encInt32, encLZF = 0, 1, 2, 3
 )
 
-// readString reads a string as rdbGenericLoadStringObject does: with a length,
-// as an integer, or compressed.
-func readString(r *bufio.Reader) ([]byte, error) {
-	n, encoded, err := readLength(r)
-	if err != nil {
-		return nil, err
-	}
-	if !encoded {
-		return readBytes(r, n)
-	}
-	switch n {
-	case encInt8, encInt16, encInt32:
-		return readInt(r, n)
-	case encLZF:
-		return readLZF(r)
-	}
-	return nil, fmt.Errorf("%w: unknown string encoding %d", ErrCorrupt, n)
-}
-
-// readLength returns a length, or the number of a special encoding.
-func readLength(r *bufio.Reader) (n uint64, encoded bool, err error) {
-	first, err := r.ReadByte()
-	if err != nil {
-		return 0, false, err
-	}
-	low := uint64(first & 0x3f)
-	switch first >> 6 {
-	case len6:
-		return low, false, nil
-	case len14:
-		next, err := r.ReadByte()
-		return low<<8 | uint64(next), false, err
-	case lenEncoded:
-		return low, true, nil
-	}
-	width := map[byte]int{0x80: 4, 0x81: 8}[first]
-	if width == 0 {
-		return 0, false, fmt.Errorf("%w: unknown length byte %#x", ErrCorrupt, first)
-	}
-	b, err := readBytes(r, uint64(width))
-	if err != nil {
-		return 0, false, err
-	}
-	for _, c := range b {
-		n = n<<8 | uint64(c)
-	}
-	return n, false, nil
-}
-
-func readBytes(r io.Reader, n uint64) ([]byte, error) {
-	if n > maxString {
-		return nil, fmt.Errorf("%w: a header field is too long (%d bytes)", ErrCorrupt, n)
-	}
-	b := make([]byte, n)
-	_, err := io.ReadFull(r, b)
-	return b, err
-}
-
-// readInt reads a little-endian integer of 1, 2 or 4 bytes as its digits.
-func readInt(r io.Reader, encoding uint64) ([]byte, error) {
-	b, err := readBytes(r, 1<<encoding)
-	if err != nil {
-		return nil, err
-	}
-	var n int64
-	switch encoding {
-	case encInt8:
-		n = int64(int8(b[0]))
-	case encInt16:
-		n = int64(int16(binary.LittleEndian.Uint16(b)))
-	default:
-		n = int64(int32(binary.LittleEndian.Uint32(b)))
-	}
-	return strconv.AppendInt(nil, n, 10), nil
-}
-
-// readLZF reads a compressed string. The engine tries to compress strings of
-// more than 20 bytes, and a replication id has 40.
-func readLZF(r *bufio.Reader) ([]byte, error) {
-	packedLen, e1, err := readLength(r)
-	if err != nil {
-		return nil, err
-	}
-	fullLen, e2, err := readLength(r)
-	if err != nil {
-		return nil, err
-	}
-	if e1 || e2 || fullLen > maxString {
-		return nil, fmt.Errorf("%w: a compressed field has an invalid length", ErrCorrupt)
-	}
-	packed, err := readBytes(r, packedLen)
-	if err != nil {
-		return nil, err
-	}
-	full, ok := unpackLZF(packed, int(fullLen))
-	if !ok {
-		return nil, fmt.Errorf("%w: a field cannot be decompressed", ErrCorrupt)
-	}
-	return full, nil
-}
-
-// cursor parses data. After an error, it returns zero values.
+// cursor decodes the lengths and strings of an RDB file or a DUMP payload. After an error, it returns zero values.
 type cursor struct {
 	data string
 	at   int
@@ -131,6 +28,11 @@ type cursor struct {
 	size int64
 	// shape, if set, counts the parts of a value.
 	shape *shape
+}
+
+// cursorOver returns a cursor for data that is complete.
+func cursorOver(data string) cursor {
+	return cursor{data: data, more: func(uint64) (uint64, error) { return 0, io.ErrUnexpectedEOF }}
 }
 
 func (c *cursor) fail(format string, args ...any) {
@@ -234,7 +136,7 @@ func ShortString(kind byte, value string, limit int) (string, bool) {
 	if kind != typeString {
 		return "", false
 	}
-	c := cursor{data: value, more: func(uint64) (uint64, error) { return 0, io.ErrUnexpectedEOF }}
+	c := cursorOver(value)
 	if text, decoded := c.text(limit); decoded && c.at == len(c.data) {
 		return text, true
 	}

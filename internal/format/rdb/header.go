@@ -70,7 +70,7 @@ func ReadAux(path string) (Aux, error) {
 }
 
 // Head is like ReadAux for the first bytes of a snapshot. It does not set Complete.
-func Head(begin []byte) (Aux, error) { return readHead(bufio.NewReader(bytes.NewReader(begin))) }
+func Head(begin []byte) (Aux, error) { return readHead(bytes.NewReader(begin)) }
 
 // hasEnd checks for the EOF marker before the checksum, which exists since RDB version 5.
 func hasEnd(f *os.File) (bool, error) {
@@ -85,30 +85,40 @@ func hasEnd(f *os.File) (bool, error) {
 	return mark[0] == opEOF, nil
 }
 
-func readHead(r *bufio.Reader) (Aux, error) {
+func readHead(r io.Reader) (Aux, error) {
 	var a Aux
 	if err := a.readMagic(r); err != nil {
 		return Aux{}, err
 	}
-	for {
-		op, err := r.ReadByte()
-		if err != nil {
-			return Aux{}, truncatedHeader(err)
-		}
-		if op != opAux {
+	c := headerCursor(r)
+	for c.err == nil {
+		if op := c.littleEndian(1); op != opAux && c.err == nil {
 			a.Empty = op == opEOF
 			return a, nil
 		}
-		name, err := readString(r)
-		if err != nil {
-			return Aux{}, truncatedHeader(err)
+		name, hasName := c.text(maxString)
+		value, hasValue := c.text(maxString)
+		if !hasName || !hasValue {
+			c.fail("%w: a field cannot be decompressed", ErrCorrupt)
 		}
-		value, err := readString(r)
-		if err != nil {
-			return Aux{}, truncatedHeader(err)
-		}
-		a.set(string(name), string(value))
+		a.set(name, value)
 	}
+	return Aux{}, c.err
+}
+
+// headerCursor returns a cursor that reads exactly the bytes that it takes.
+func headerCursor(r io.Reader) *cursor {
+	c := &cursor{}
+	c.more = func(n uint64) (uint64, error) {
+		if n > maxString {
+			return 0, fmt.Errorf("%w: a header field is too long (%d bytes)", ErrCorrupt, n)
+		}
+		b := make([]byte, n)
+		_, err := io.ReadFull(r, b)
+		c.data, c.at = string(b), 0
+		return n, truncatedHeader(err)
+	}
+	return c
 }
 
 // readMagic reads "REDIS0011" or "VALKEY080".

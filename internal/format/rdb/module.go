@@ -2,7 +2,6 @@ package rdb
 
 import (
 	"hash/maphash"
-	"io"
 	"math"
 	"strconv"
 	"strings"
@@ -57,7 +56,7 @@ func CompareModuleValues(a, b string) (equal, differ bool) {
 type moduleDigest struct{ id, ordered, unordered uint64 }
 
 func digestModuleValue(seed maphash.Seed, value string) (d moduleDigest, ok bool) {
-	c, n := cursor{data: value, more: func(uint64) (uint64, error) { return 0, io.ErrUnexpectedEOF }}, 0
+	c, n := cursorOver(value), 0
 	d.id = c.moduleValue(math.MaxInt32, func(tag uint64, field string) {
 		if n == topKHeapField && strings.HasPrefix(value, topKType) {
 			field = withoutAddresses(field)

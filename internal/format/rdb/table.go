@@ -1,7 +1,6 @@
 package rdb
 
 import (
-	"io"
 	"slices"
 )
 
@@ -17,7 +16,7 @@ func SameTable(a, b string) bool {
 }
 
 func sortedEntries(payload string) (entries []string, ok bool) {
-	c := cursor{data: payload[1:], more: func(uint64) (uint64, error) { return 0, io.ErrUnexpectedEOF }}
+	c := cursorOver(payload[1:])
 	c.each(func() {
 		start := c.at
 		if c.skipText(); payload[0] == typeHash {
