@@ -66,7 +66,7 @@ func parseFlushes(replies []*goredis.Cmd) Flushes {
 	}
 	for _, at := range []int{infoKeyspace, infoMemory, infoStats, infoCommands} {
 		section, _ := replies[at].Text()
-		eachInfoLine(section, parse)
+		EachInfoLine(section, parse)
 	}
 	return f
 }

@@ -20,7 +20,7 @@ func (s *Server) ReadDisk(ctx context.Context) (insync.DiskReading, error) {
 	}
 	r := insync.DiskReading{Threshold: millis(directive(replies[1]))}
 	info, _ := replies[0].Text()
-	eachInfoLine(info, func(key, value string) {
+	EachInfoLine(info, func(key, value string) {
 		switch key {
 		case "run_id":
 			r.RunID = value

@@ -21,7 +21,7 @@ func FuzzInfo(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, info string) {
 		in := Info{GoodReplicas: notCounted}
-		eachInfoLine(info, in.parseField)
+		EachInfoLine(info, in.parseField)
 		in.finishParsing()
 		switch in.Role {
 		case "", fleet.RoleMaster, fleet.RoleReplica:
@@ -32,7 +32,7 @@ func FuzzInfo(f *testing.F) {
 			t.Errorf("up for %v, %d keys", in.Uptime, in.Keys)
 		}
 		var v View
-		eachInfoLine(info, v.parseField)
+		EachInfoLine(info, v.parseField)
 		if v.Uptime < 0 {
 			t.Errorf("up for %v", v.Uptime)
 		}

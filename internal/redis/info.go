@@ -208,7 +208,7 @@ func (s *Server) Observe(ctx context.Context) (Info, error) {
 	in := Info{GoodReplicas: notCounted}
 	for _, at := range []int{infoServer, infoClients, infoPersistence, infoReplication, infoKeyspace, infoMemory, infoStats, infoErrors} {
 		section, _ := replies[at].Text()
-		eachInfoLine(section, in.parseField)
+		EachInfoLine(section, in.parseField)
 	}
 	in.commandStats, _ = replies[infoCommands].Text()
 	in.Flushes = parseFlushes(replies)

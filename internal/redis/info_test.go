@@ -69,7 +69,7 @@ func TestParseInfo(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			var got Info
-			eachInfoLine(c.reply, got.parseField)
+			EachInfoLine(c.reply, got.parseField)
 			got.finishParsing()
 			if diff := cmp.Diff(c.want, got, cmp.AllowUnexported(Info{})); diff != "" {
 				t.Errorf("info (-want +got):\n%s", diff)

@@ -40,7 +40,7 @@ func ParseInSync(info string) insync.Server {
 	var in Info
 	var rewrites int64
 	scheduled := false
-	eachInfoLine(info, func(key, value string) {
+	EachInfoLine(info, func(key, value string) {
 		switch in.parseField(key, value); key {
 		case "aof_rewrites":
 			rewrites = number(value)

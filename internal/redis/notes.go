@@ -52,7 +52,7 @@ func (s *Server) Progress(ctx context.Context) (Info, error) {
 	var in Info
 	for _, r := range replies {
 		section, _ := r.Text()
-		eachInfoLine(section, in.parseField)
+		EachInfoLine(section, in.parseField)
 	}
 	in.finishParsing()
 	return in, err

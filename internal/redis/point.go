@@ -41,7 +41,7 @@ func (s *Server) Point(ctx context.Context, pause time.Duration) (Point, error) 
 		}
 	}
 	p := Point{Info: Info{GoodReplicas: notCounted}}
-	eachInfoLine(all, func(key, value string) {
+	EachInfoLine(all, func(key, value string) {
 		p.parseField(key, value)
 		if key == "repl_backlog_first_byte_offset" {
 			p.Oldest = number(value)

@@ -33,7 +33,7 @@ func (s *Server) ObserveRole(ctx context.Context) (in Info, masterAuth string, e
 	ping := s.wrapError("PING", replies[1].Err())
 	in.Loading, in.RefusesReads = errors.Is(ping, ErrLoading), errors.Is(ping, ErrLinkDown)
 	server, _ := replies[2].Text() // it fails only together with the first
-	eachInfoLine(server+section, in.parseField)
+	EachInfoLine(server+section, in.parseField)
 	if s.asProxy {
 		if in.GoodReplicas != notCounted { // reported only if replicas are required
 			in.MinReplicas = 1
@@ -54,7 +54,7 @@ func (s *Server) ObserveRole(ctx context.Context) (in Info, masterAuth string, e
 // Cluster, its cost does not grow with the cluster.
 func (s *Server) ClusterSummary(ctx context.Context) (summary string, err error) {
 	reply, err := s.do(ctx, "CLUSTER", "INFO")
-	eachInfoLine(text(reply), func(key, value string) {
+	EachInfoLine(text(reply), func(key, value string) {
 		switch key {
 		case "cluster_state", "cluster_slots_pfail", "cluster_slots_fail", "cluster_known_nodes", "cluster_size",
 			"cluster_current_epoch", "cluster_my_epoch":

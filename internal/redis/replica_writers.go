@@ -90,7 +90,7 @@ func (s *Server) rejectedWrites(ctx context.Context) (int64, error) {
 	}
 	var in Info
 	for _, reply := range replies {
-		eachInfoLine(text(reply.Val()), in.parseField)
+		EachInfoLine(text(reply.Val()), in.parseField)
 	}
 	if in.Role != fleet.RoleReplica {
 		return 0, nil

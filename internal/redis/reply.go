@@ -37,8 +37,8 @@ func number(v any) int64 {
 	}
 }
 
-// eachInfoLine calls f for each "key:value" line of an INFO reply.
-func eachInfoLine(info string, f func(key, value string)) {
+// EachInfoLine calls f for each "key:value" line of an INFO reply.
+func EachInfoLine(info string, f func(key, value string)) {
 	for len(info) > 0 {
 		line := info
 		if end := strings.IndexByte(info, '\n'); end >= 0 {
@@ -51,6 +51,13 @@ func eachInfoLine(info string, f func(key, value string)) {
 			f(key, value)
 		}
 	}
+}
+
+// ParseInfo returns the fields of an INFO reply. If a name is repeated, its last value wins.
+func ParseInfo(info string) Fields {
+	f := Fields{}
+	EachInfoLine(info, f.set)
+	return f
 }
 
 // eachField calls f for each "key=value" of a comma list, as in

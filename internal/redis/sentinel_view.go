@@ -104,7 +104,7 @@ func (s *SentinelClient) observe(ctx context.Context, master string, withQuorum 
 	}
 	for _, at := range []int{viewServer, viewSentinel} {
 		section, _ := replies[at].Text()
-		eachInfoLine(section, v.parseField)
+		EachInfoLine(section, v.parseField)
 	}
 	v.Report.MyID, _ = replies[viewMyID].Text()
 	acl, _ := replies[viewACL].Slice()

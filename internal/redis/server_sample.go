@@ -100,8 +100,7 @@ func (c *StatsClient) ListConnections(ctx context.Context) (traffic.ServerSample
 
 // parseSampleInfo returns the part of a sample that is in INFO ALL.
 func parseSampleInfo(reply any) traffic.ServerSample {
-	info := Fields{}
-	eachInfoLine(text(reply), info.set)
+	info := ParseInfo(text(reply))
 	sample := traffic.ServerSample{RunID: info["run_id"], Master: info["role"] == "master", Total: traffic.Costs{}, Recent: traffic.Costs{}}
 	for field, value := range info {
 		if name, ok := strings.CutPrefix(field, "cmdstat_"); ok {

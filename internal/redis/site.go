@@ -41,8 +41,8 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 	var in Info
 	for _, r := range replies[3:] {
 		section, _ := r.Text()
-		eachInfoLine(section, in.parseField)
-		eachInfoLine(section, func(key, value string) {
+		EachInfoLine(section, in.parseField)
+		EachInfoLine(section, func(key, value string) {
 			server.Cluster = server.Cluster || key == "cluster_enabled" && value == "1"
 		})
 	}
@@ -106,7 +106,7 @@ func (s *Server) modulesOf(ctx context.Context, runID string) ([]string, error) 
 
 // loadedModules returns the names in INFO modules, except those that Redis 8 and Valkey 9 have built in.
 func loadedModules(section string) (names []string) {
-	eachInfoLine(section, func(key, value string) {
+	EachInfoLine(section, func(key, value string) {
 		name, _, _ := strings.Cut(strings.TrimPrefix(value, "name="), ",")
 		if key == "module" && name != "vectorset" && name != "lua" {
 			names = append(names, name)

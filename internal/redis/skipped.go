@@ -17,7 +17,7 @@ const baselineNote = "redfleet-failures:%d:%d"
 // parseInfoAll reads a reply to INFO ALL.
 func parseInfoAll(text string) Info {
 	var in Info
-	eachInfoLine(text, in.parseField)
+	EachInfoLine(text, in.parseField)
 	in.finishParsing()
 	in.excusable = failures.Excusable(text)
 	return in

@@ -26,9 +26,7 @@ func (n Network) Source(addr fleet.Addr, password string) Source {
 // Info returns an INFO section. It also works on sentinels.
 func (s Source) Info(ctx context.Context, section string) (Fields, error) {
 	reply, err := s.do(ctx, "INFO", section)
-	f := Fields{}
-	eachInfoLine(text(reply), f.set)
-	return f, err
+	return ParseInfo(text(reply)), err
 }
 
 // Streams returns those of names that are streams in db.

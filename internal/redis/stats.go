@@ -77,7 +77,7 @@ func (c *StatsClient) Stats(ctx context.Context) (Stats, error) {
 	if err != nil {
 		return s, err
 	}
-	eachInfoLine(text(info), s.Info.set)
+	EachInfoLine(text(info), s.Info.set)
 	switch {
 	case s.Info["sentinel_masters"] != "":
 		s.Watched, err = c.watched(ctx)
@@ -90,7 +90,7 @@ func (c *StatsClient) Stats(ctx context.Context) (Stats, error) {
 // Info returns the fields of an observation that INFO alone provides.
 func (c *StatsClient) Info(ctx context.Context) (in Info, _ error) {
 	reply, err := c.do(ctx, "INFO")
-	eachInfoLine(text(reply), in.parseField)
+	EachInfoLine(text(reply), in.parseField)
 	return in, err
 }
 
@@ -110,7 +110,7 @@ func (c *StatsClient) beyondInfo(ctx context.Context, s *Stats) error {
 		ask(s.readLatencies, "LATENCY", "HISTOGRAM")
 	}
 	if s.Info["cluster_enabled"] == "1" {
-		ask(func(reply any) { eachInfoLine(text(reply), s.Info.set) }, "CLUSTER", "INFO")
+		ask(func(reply any) { EachInfoLine(text(reply), s.Info.set) }, "CLUSTER", "INFO")
 	}
 	replies, err := c.pipeline(ctx, commands...)
 	for i, reply := range replies {

@@ -8,14 +8,13 @@ import (
 
 // Calls returns how often a command has run since startup or CONFIG RESETSTAT. It includes the calls of scripts and
 // those from a master, but not those in a loaded AOF.
-func (in *Info) Calls(command string) int64 {
-	for line := range strings.Lines(in.commandStats) {
-		name, stats, _ := strings.Cut(strings.TrimPrefix(line, "cmdstat_"), ":")
-		if strings.EqualFold(name, command) { // the commands of a module can be in upper case
-			return numberField(stats, "calls")
+func (in *Info) Calls(command string) (calls int64) {
+	EachInfoLine(in.commandStats, func(name, stats string) {
+		if strings.EqualFold(strings.TrimPrefix(name, "cmdstat_"), command) { // the commands of a module can be in upper case
+			calls += numberField(stats, "calls")
 		}
-	}
-	return 0
+	})
+	return calls
 }
 
 // ScanPosition is a position in a scan of all databases. The zero value is both its start and its end.

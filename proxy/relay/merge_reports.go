@@ -124,14 +124,13 @@ const summedInfo = " connected_clients blocked_clients pubsub_clients tracking_c
 func mergeInfo(replies [][]byte) []byte {
 	totals, databases := map[string]int{}, map[int][]string{}
 	for _, reply := range replies {
-		for line := range strings.Lines(textOf(reply)) {
-			name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
+		redis.EachInfoLine(textOf(reply), func(name, value string) {
 			if db, ok := databaseOf(name); ok {
 				databases[db] = append(databases[db], value)
 			} else if n, err := strconv.Atoi(value); err == nil && strings.Contains(summedInfo, " "+name+" ") {
 				totals[name] += n
 			}
-		}
+		})
 	}
 	var out strings.Builder
 	for line := range strings.Lines(textOf(replies[0])) {

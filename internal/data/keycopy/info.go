@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 )
 
 // info is the reply to INFO.
@@ -46,17 +47,15 @@ func (i info) engine() string {
 	return fleet.EngineRedis + " " + i["redis_version"]
 }
 
+// parseInfo also keeps each of the lines that list the modules, under a name that begins with moduleField.
 func parseInfo(text string) info {
 	i := info{}
-	for line := range strings.Lines(text) {
-		if field, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
-			i[field] = value
-			if field == "module" { // one line for each
-				name, _, _ := strings.Cut(line, ",")
-				i[name] = value
-			}
+	redis.EachInfoLine(text, func(field, value string) {
+		i[field] = value
+		if field == "module" {
+			i[moduleField+redis.FieldsOf(value)["name"]] = value
 		}
-	}
+	})
 	return i
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/format/rdb"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/sys/osdep"
 	"github.com/redfleet/redfleet/internal/text"
@@ -218,15 +219,12 @@ func (s *Server) poll(ctx context.Context, done func(info map[string]string) (bo
 
 // info returns the INFO fields, or none if the server does not respond.
 func (s *Server) info(ctx context.Context) map[string]string {
-	all := map[string]string{}
+	var reply string
 	_ = s.withClient(ctx, time.Second, func(client *goredis.Client) error {
-		for line := range strings.Lines(client.Info(ctx).Val()) {
-			field, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-			all[field] = value
-		}
+		reply = client.Info(ctx).Val()
 		return nil
 	})
-	return all
+	return redis.ParseInfo(reply)
 }
 
 func (s *Server) withClient(ctx context.Context, timeout time.Duration, use func(*goredis.Client) error) error {
