@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"time"
@@ -132,14 +131,6 @@ func (h Hold) SignedWith(password string) bool {
 // automatically and log it.
 type Presence struct{ frames }
 
-// frames reads from a subscribed connection.
-type frames struct {
-	conn   net.Conn
-	unread []byte
-	// extra is how much a frame may exceed bufferSize. A confirmation repeats the name of its channel.
-	extra int
-}
-
 // Attend registers a proxy on a master.
 func (n Network) Attend(ctx context.Context, master fleet.Addr, password string) (*Presence, error) {
 	return n.attend(ctx, master, password, noticeChannel, writersChannel)
@@ -163,7 +154,7 @@ func (n Network) attend(ctx context.Context, master fleet.Addr, password string,
 func (n Network) subscribe(ctx context.Context, addr fleet.Addr, password string, channels ...string) (frames, error) {
 	conn, _ := n.dialOnce(ctx, "tcp", addr.String())
 	request := slices.Concat(resp.Command(n.hello(password)...), resp.Command(append([]string{"SUBSCRIBE"}, channels...)...))
-	in := frames{conn: conn, extra: len(request)}
+	in := frames{conn: conn, limit: bufferSize + len(request)} // a confirmation repeats the name of its channel
 	deadline, _ := ctx.Deadline()
 	_ = conn.SetDeadline(deadline)
 	_, err := conn.Write(request)
@@ -204,28 +195,6 @@ func (n Network) AwaitBus(ctx context.Context, receiver fleet.Addr, password str
 		}
 	}
 	return nil
-}
-
-func (f *frames) frame() ([]byte, error) {
-	var replies resp.Replies
-	for {
-		n, err := replies.Next(f.unread)
-		if frame := f.unread[:n]; n > 0 {
-			f.unread = f.unread[n:]
-			if resp.Failed(frame) {
-				return nil, fmt.Errorf("%s", resp.Text(frame))
-			}
-			return frame, nil
-		}
-		if err != nil || len(f.unread) > bufferSize+f.extra {
-			return nil, resp.ErrReply
-		}
-		more := make([]byte, 256)
-		if n, err = f.conn.Read(more); err != nil {
-			return nil, err
-		}
-		f.unread = append(f.unread, more[:n]...)
-	}
 }
 
 // Next waits for the next notice, or for the end of the connection.
@@ -272,6 +241,3 @@ func (p *Presence) Writes(may bool) {
 	}
 	_, _ = p.conn.Write(resp.Command(command, writersChannel))
 }
-
-// Close closes the connection.
-func (f *frames) Close() { _ = f.conn.Close() }

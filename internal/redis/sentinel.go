@@ -225,7 +225,7 @@ func (n Network) SubscribeSentinel(ctx context.Context, sentinel fleet.Addr, pas
 	soon, cancel := context.WithTimeout(ctx, n.timeout())
 	defer cancel()
 	conn, _ := n.dialOnce(soon, "tcp", sentinel.String())
-	in := frames{conn: conn}
+	in := frames{conn: conn, limit: bufferSize}
 	defer in.Close()
 	defer context.AfterFunc(ctx, in.Close)()
 	hello := slices.Concat(resp.Command("CLIENT", "SETNAME", subscriberName), resp.Command(append([]string{"SUBSCRIBE"}, words...)...))

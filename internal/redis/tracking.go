@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/resp"
@@ -49,23 +48,15 @@ func (n Network) Track(ctx context.Context, addr fleet.Addr, password string, ch
 }
 
 func (t *Tracker) receive(changed func(string)) error {
-	var replies resp.Replies
-	var unread []byte
+	in := frames{conn: t.conn, readSize: 64 << 10}
 	for {
-		n, err := replies.Next(unread)
-		if err != nil {
+		frame, err := in.next()
+		switch {
+		case errors.Is(err, resp.ErrReply):
 			return err
+		case err != nil:
+			return fmt.Errorf("%w: %w", ErrUnreachable, withoutPort(err))
 		}
-		if n == 0 {
-			unread = slices.Grow(unread, 64<<10)
-			if n, err = t.conn.Read(unread[len(unread):cap(unread)]); err != nil {
-				return fmt.Errorf("%w: %w", ErrUnreachable, withoutPort(err))
-			}
-			unread = unread[:len(unread)+n]
-			continue
-		}
-		frame := unread[:n]
-		unread = unread[n:]
 		if frame[0] != '>' {
 			select {
 			case t.answers <- frame:

@@ -104,9 +104,9 @@ func (l *link) handshake(servers shards.Servers, source redis.Info, from Positio
 	}
 	want := "+CONTINUE %s"
 	into := []any{&l.replID}
-	l.offset = from.Offset
+	l.Offset = from.Offset
 	if !l.streaming {
-		want, into = "+FULLRESYNC %s %d", append(into, &l.offset)
+		want, into = "+FULLRESYNC %s %d", append(into, &l.Offset)
 	}
 	if _, err := fmt.Sscanf(reply, want, into...); err != nil {
 		return fmt.Errorf("unexpected reply to PSYNC: %.80q", reply)

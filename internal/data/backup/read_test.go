@@ -215,9 +215,9 @@ func FuzzStream(f *testing.F) {
 	f.Fuzz(func(t *testing.T, input []byte) {
 		s := stream{in: bufio.NewReader(bytes.NewReader(input))}
 		var out bytes.Buffer
-		for s.next() == nil && s.name != nil && s.copyCommand(&out) == nil {
-			if !bytes.HasPrefix(input, out.Bytes()) || s.offset != int64(out.Len()) {
-				t.Fatalf("%q at offset %d", &out, s.offset)
+		for s.next() == nil && s.Name != nil && s.copyCommand(&out) == nil {
+			if !bytes.HasPrefix(input, out.Bytes()) || s.Offset != int64(out.Len()) {
+				t.Fatalf("%q at offset %d", &out, s.Offset)
 			}
 		}
 	})

@@ -114,7 +114,7 @@ func (s *session) locate(sm *sample) (positionSample, error) {
 		if err != nil {
 			return l, err
 		}
-		if link := s.links[i]; at.Offset < link.offset {
+		if link := s.links[i]; at.Offset < link.Offset {
 			return l, fmt.Errorf("%w: %s does not replicate from the master that responded", shards.ErrUnsettled, link.source.Addr())
 		}
 		l.Shards, l.slack = append(l.Shards, at.Position), max(l.slack, sm.slack(at.answered))

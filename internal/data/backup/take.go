@@ -166,7 +166,7 @@ func (c *capture) readShard(ctx context.Context, i int, source candidate, s *Sha
 	var base, tail *link
 	err := c.Effects.Do(ctx, LabelSync, func(ctx context.Context) (err error) {
 		if base, err = c.group.connect(ctx, source, Position{}); err == nil {
-			tail, err = c.group.connect(ctx, source, Position{ReplID: base.replID, Offset: base.offset})
+			tail, err = c.group.connect(ctx, source, Position{ReplID: base.replID, Offset: base.Offset})
 		}
 		return err
 	})
@@ -182,7 +182,7 @@ func (c *capture) readShard(ctx context.Context, i int, source candidate, s *Sha
 	s.Source = source.server.Addr()
 	s.Engine = source.Engine
 	s.Version = source.Version
-	s.BaseOffset = base.offset
+	s.BaseOffset = base.Offset
 	return c.Effects.Do(ctx, LabelSpool, func(context.Context) error {
 		both.Go(func() error { return base.fail(c.readBase(base, i, s)) })
 		both.Go(func() error {
@@ -199,7 +199,7 @@ func (c *capture) readTail(ctx context.Context, l *link, i int, s *Shard) (err e
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if s.ReplID != l.replID || s.Offset < l.offset {
+	if s.ReplID != l.replID || s.Offset < l.Offset {
 		return fmt.Errorf("%w: %s does not replicate from the master that reported the backup offset", shards.ErrUnsettled, s.Source)
 	}
 	kept := commandFilter{out: c.newPieceWriter(i, "tail")}

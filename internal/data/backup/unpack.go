@@ -189,18 +189,18 @@ type appender struct {
 
 // append copies a commandFilter's output between two offsets, skipping commands already written.
 func (a *appender) append(kept io.Reader, from, until int64) error {
-	s := stream{in: bufio.NewReaderSize(kept, 32<<10), offset: from}
-	for s.offset < until {
-		begin := s.offset
+	s := stream{in: bufio.NewReaderSize(kept, 32<<10), Stream: resp.Stream{Offset: from}}
+	for s.Offset < until {
+		begin := s.Offset
 		err := s.next()
 		switch {
 		case errors.Is(err, io.EOF): // the rest changed nothing
-			s.offset, err = until, nil
-		case err != nil || s.name == nil:
+			s.Offset, err = until, nil
+		case err != nil || s.Name == nil:
 		case begin < a.offset:
 			err = s.copyCommand(io.Discard)
 		default:
-			a.open = s.is("MULTI") || a.open && !s.is("EXEC")
+			a.open = s.Is("MULTI") || a.open && !s.Is("EXEC")
 			if err = a.writeTimestamp(begin); err == nil {
 				err = s.copyCommand(a.out)
 			}

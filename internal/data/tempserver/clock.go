@@ -144,13 +144,11 @@ func absoluteExpiry(name string, raw []byte, now int64) []byte {
 	return resp.Command(args...)
 }
 
-// arguments splits a command that commands.next has copied, and therefore checked.
+// arguments splits a command that commandReader has copied, and therefore checked.
 func arguments(raw []byte) (args []string) {
-	_, raw, _ = bytes.Cut(raw, []byte("\n"))
-	for len(raw) > 0 {
-		line, rest, _ := bytes.Cut(raw, []byte("\n"))
-		length, _ := strconv.Atoi(string(bytes.TrimSpace(line[1:])))
-		args, raw = append(args, string(rest[:length])), rest[length+2:]
+	var few [16][]byte // saves an allocation for most commands
+	for _, arg := range resp.Args(few[:0], raw, -1) {
+		args = append(args, string(arg))
 	}
 	return args
 }

@@ -2,13 +2,14 @@ package tempserver
 
 import (
 	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/format/resp"
 )
 
 // timestampPrefix begins the line that precedes the first command of each second (aof-timestamp-enabled).
@@ -75,62 +76,28 @@ func firstSince(in io.Reader, second int64) (int64, error) {
 
 // commandReader reads an append-only file, and keeps no value in memory.
 type commandReader struct {
-	in *bufio.Reader
+	in     *bufio.Reader
+	stream resp.Stream
+	// at is the offset of the next command.
 	at int64
 }
 
 // next copies a command to out and returns its upper-case name. A # line is returned and not
 // copied.
 func (c *commandReader) next(out io.Writer) (word string, err error) {
-	if _, err := c.in.Peek(1); err != nil {
+	err = c.stream.Next(c.in)
+	if c.stream.Annotation != nil {
+		word = string(c.stream.Annotation)
+	} else if err == nil {
+		word = strings.ToUpper(string(c.stream.Name))
+		err = c.stream.Copy(out, c.in)
+	}
+	switch {
+	case errors.Is(err, resp.ErrCommand), errors.Is(err, io.ErrUnexpectedEOF):
+		return "", fmt.Errorf("%w: the command at byte %d is incomplete or malformed", ErrRefused, c.at)
+	case err != nil:
 		return "", err
 	}
-	began := c.at
-	torn := func() (string, error) {
-		return "", fmt.Errorf("%w: the command at byte %d is incomplete or malformed", ErrRefused, began)
-	}
-	line, count := c.head('*')
-	if bytes.HasPrefix(line, []byte("#")) {
-		return string(bytes.TrimSpace(line)), nil
-	}
-	if count < 1 {
-		return torn()
-	}
-	if _, err := out.Write(line); err != nil {
-		return "", err
-	}
-	for i := range count {
-		line, length := c.head('$')
-		if length < 0 {
-			return torn()
-		}
-		if _, err := out.Write(line); err != nil {
-			return "", err
-		}
-		if i == 0 {
-			name, _ := c.in.Peek(int(min(length, 32)))
-			word = strings.ToUpper(string(name))
-		}
-		if _, err := io.CopyN(out, c.in, length+2); errors.Is(err, io.EOF) {
-			return torn()
-		} else if err != nil {
-			return "", err
-		}
-		c.at += length + 2
-	}
+	c.at = c.stream.Offset
 	return word, nil
-}
-
-// head returns the next line and its number, or -1 if its type is not kind.
-func (c *commandReader) head(kind byte) ([]byte, int64) {
-	line, err := c.in.ReadSlice('\n')
-	c.at += int64(len(line))
-	if err != nil {
-		return nil, -1
-	}
-	n, err := strconv.ParseInt(string(bytes.TrimSpace(line[1:])), 10, 48)
-	if err != nil || line[0] != kind {
-		return line, -1
-	}
-	return line, n
 }

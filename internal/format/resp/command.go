@@ -1,5 +1,3 @@
-// Package resp reads and writes RESP2 and RESP3 for a proxy. It finds message boundaries
-// incrementally, without decoding values. It performs no I/O.
 package resp
 
 import (
