@@ -139,12 +139,10 @@ func (l loaded) compareWith(ctx context.Context, other *shard, contents contentR
 			d.note(k, Extra)
 		case !b.from.sameExpiry(other, v.expires, w.expires):
 			d.note(k, OtherExpiry)
-		case v.payload[:len(v.payload)-footer] == w.payload[:len(w.payload)-footer]:
-			d.note(k, "")
-		case !v.expiresSoon(now):
-			if equal, differ := compareInModule(v, w); equal {
+		default:
+			if equal, differ := comparePayloads(v, w); equal {
 				d.note(k, "")
-			} else {
+			} else if !v.expiresSoon(now) {
 				doubtful = append(doubtful, mismatch{name, v.hasFieldExpiry() || w.hasFieldExpiry(), v.expires, OtherValue, differ})
 			}
 		}
@@ -178,7 +176,7 @@ func (m mismatch) compare(v, w content, now time.Time) (how string, exists bool)
 	switch {
 	case v.kind == noKey && w.kind == noKey, value{expires: m.expires}.expiresSoon(now):
 		return "", false
-	case v.kind != w.kind || !v.equal(w), v.parts == nil && m.differs:
+	case !v.equal(w), v.parts == nil && m.differs:
 		return m.how, true
 	case v.parts == nil:
 		return NotCompared, true

@@ -2,7 +2,6 @@ package keycopy
 
 import (
 	"context"
-	"crypto/sha256"
 	"maps"
 	"strings"
 	"time"
@@ -115,55 +114,14 @@ func (b batch) readValues(ctx context.Context, keys []*suspect, all []state) err
 			all[i].payload = v.payload
 		}
 	}
-	filtered := func(i int) bool { return all[i].kind == "string" || all[i].kind == "stream" }
-	_, at = b.where(func(i int) bool { return readable(i) && !filtered(i) })
-	var others []mismatch
-	for _, i := range at {
-		others = append(others, mismatch{name: b.names[i], fieldExpiry: all[i].byField})
+	_, at = b.where(readable)
+	names, contents := make([]mismatch, len(at)), make([]content, len(at))
+	for n, i := range at {
+		names[n], contents[n] = mismatch{name: b.names[i], fieldExpiry: all[i].byField}, all[i].content
 	}
-	contents, err := b.from.contents(ctx, b.db, others)
-	if err != nil {
-		return err
-	}
+	err = b.from.addParts(ctx, b.db, names, contents, allReplicated)
 	for n, i := range at {
 		all[i].content = contents[n]
-	}
-	_, at = b.where(func(i int) bool { return readable(i) && filtered(i) && all[i].parts == nil })
-	return b.addReplicatedDigests(ctx, all, at)
-}
-
-// addReplicatedDigests adds a digest to the strings and streams at the given positions. It covers only the parts that
-// a master replicates.
-func (b batch) addReplicatedDigests(ctx context.Context, all []state, at []int) error {
-	r := request{read: func(c *bulkConn, n int, into *reply) (err error) {
-		if err := c.readHead(into); err != nil || into.kind == '-' || into.number < 0 {
-			return err
-		}
-		if into.kind != '$' {
-			all[at[n]].parts, err = c.readStreamDigests(*into)
-			return err
-		}
-		h := sha256.New()
-		err = c.hashWithoutCache(h, *into)
-		all[at[n]].parts = map[string]part{"": {value: string(h.Sum(nil))}}
-		return err
-	}}
-	for _, i := range at {
-		if all[i].kind == "string" {
-			r.add("GET", b.names[i])
-		} else {
-			r.add("XINFO", "STREAM", b.names[i], "FULL", "COUNT", "0")
-		}
-	}
-	replies, err := b.from.exchange(ctx, b.db, r)
-	for n, r := range replies {
-		switch i, err := at[n], r.err(); {
-		case all[i].parts != nil:
-		case err == nil, hasCode(err, "WRONGTYPE", "ERR no such key"):
-			all[i].kind = noKey
-		default:
-			return b.from.wrapError(ctx, "reading a "+all[i].kind, err)
-		}
 	}
 	return err
 }
@@ -218,9 +176,9 @@ func compareModuleStates(v, w state) string {
 	if v.missing() || w.missing() {
 		return Hot // the type changed between two reads
 	}
-	equal, differ := compareInModule(v.value, w.value)
+	equal, differ := comparePayloads(v.value, w.value)
 	switch {
-	case equal, sameBytes(v.value, w.value):
+	case equal:
 		return ""
 	case differ && v.kind != "TopK-TYPE" && v.kind != "TDIS-TYPE":
 		return OtherValue

@@ -45,7 +45,18 @@ type part struct {
 	optional bool
 }
 
-// contents reads the values of some keys.
+// coverage is how much of a value a content has.
+type coverage int
+
+const (
+	// allDumped covers what DUMP and RESTORE preserve.
+	allDumped coverage = iota
+	// allReplicated covers only what a master replicates. That excludes the cache of a HyperLogLog, and some properties
+	// of a stream.
+	allReplicated
+)
+
+// contents reads the types and values of some keys, to compare them with a copy.
 func (sh *shard) contents(ctx context.Context, db int, keys []mismatch) ([]content, error) {
 	all := slices.Repeat([]content{{kind: noKey}}, len(keys))
 	if len(keys) == 0 || sh.lacksDatabase(ctx, db) {
@@ -59,26 +70,39 @@ func (sh *shard) contents(ctx context.Context, db int, keys []mismatch) ([]conte
 	if err != nil {
 		return nil, err
 	}
+	for i := range all {
+		all[i].kind = types[i].text
+	}
+	return all, sh.addParts(ctx, db, keys, all, allDumped)
+}
+
+// addParts reads the values of keys whose types are in all. A key that has since lost its type becomes noKey.
+func (sh *shard) addParts(ctx context.Context, db int, keys []mismatch, all []content, cover coverage) error {
 	var commands []command
 	var at []int
 	for i, m := range keys {
-		all[i].kind = types[i].text
+		if all[i].kind == "stream" && cover == allReplicated {
+			continue // digests are enough
+		}
 		if whole := readCommand(all[i].kind, m); whole != nil {
 			commands, at = append(commands, whole), append(at, i)
 		}
 	}
 	replies, err := sh.readAll(ctx, db, commands...)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for n, i := range at {
 		if replies[n] == nil {
 			all[i].kind = noKey
-		} else if all[i].parts, err = sh.parts(ctx, db, keys[i].name, all[i].kind, replies[n]); err != nil {
-			return nil, err
+			continue
+		}
+		all[i].parts, err = sh.parts(ctx, db, keys[i].name, all[i].kind, replies[n])
+		if err != nil {
+			return err
 		}
 	}
-	return all, b.addDigests(ctx, all)
+	return sh.addDigests(ctx, db, keys, all, cover)
 }
 
 // readAll returns the replies to commands that each read one key; nil if the key is gone or has changed its type.

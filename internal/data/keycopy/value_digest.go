@@ -9,63 +9,84 @@ import (
 	"hash"
 	"math"
 	"strconv"
-	"strings"
 
 	"github.com/redfleet/redfleet/internal/format/resp"
 )
 
-// addDigests gives the batch's contents that have a simple type, and no parts yet, a digest of their value. The
+// addDigests gives the contents that have a common type, and no parts yet, digests of their value. The
 // replies are hashed as they arrive, so a large key takes no memory here.
-func (b batch) addDigests(ctx context.Context, all []content) error {
+func (sh *shard) addDigests(ctx context.Context, db int, keys []mismatch, all []content, cover coverage) error {
 	var at []int
-	r := request{read: func(c *bulkConn, n int, into *reply) error { return c.readDigest(all[at[n]].kind, into) }}
-	for i, name := range b.names {
+	r := request{read: func(c *bulkConn, n int, head *reply) (err error) {
+		if err := c.readHead(head); err != nil || !head.hasValue() {
+			return err
+		}
+		all[at[n]].parts, err = c.readDigests(all[at[n]].kind, *head, cover)
+		return err
+	}}
+	for i, m := range keys {
 		if all[i].parts != nil {
 			continue
 		}
 		switch all[i].kind {
 		case "string":
-			r.add("GET", name)
+			r.add("GET", m.name)
 		case "list":
-			r.add("LRANGE", name, "0", "-1")
+			r.add("LRANGE", m.name, "0", "-1")
 		case "set":
-			r.add("SMEMBERS", name)
+			r.add("SMEMBERS", m.name)
 		case "hash":
-			r.add("HGETALL", name)
+			r.add("HGETALL", m.name)
 		case "zset":
-			r.add("ZRANGE", name, "0", "-1", "WITHSCORES")
+			r.add("ZRANGE", m.name, "0", "-1", "WITHSCORES")
+		case "stream":
+			r.add("XINFO", "STREAM", m.name, "FULL", "COUNT", "0")
 		default:
 			continue
 		}
 		at = append(at, i)
 	}
-	replies, err := b.from.exchange(ctx, b.db, r)
+	replies, err := sh.exchange(ctx, db, r)
 	for n, r := range replies {
-		switch i := at[n]; {
-		case r.err() != nil && !strings.HasPrefix(r.text, "WRONGTYPE"):
-			return b.from.wrapError(ctx, fmt.Sprint("reading ", Key{b.db, b.names[i]}), r.err())
-		case r.err() != nil || r.text == "":
+		switch i, err := at[n], r.err(); {
+		case all[i].parts != nil:
+		case err == nil, hasCode(err, "WRONGTYPE", "ERR no such key"):
 			all[i].kind = noKey
 		default:
-			all[i].parts = map[string]part{"": {value: r.text}}
+			return sh.wrapError(ctx, fmt.Sprint("reading ", Key{db, keys[i].name}), err)
 		}
 	}
 	return err
 }
 
-// readDigest reads a value's elements, and sets r.text to their digest unless there are none. The members of a set,
-// hash or sorted set are unique, so their hashes are combined in a way that ignores their order.
-func (c *bulkConn) readDigest(kind string, r *reply) error {
-	if err := c.readHead(r); err != nil || r.kind == '-' || r.number < 0 || r.kind == '*' && r.number == 0 {
-		return err
+// hasValue reports whether the head of a reply is that of a key's value, and not an error, a null or an empty array.
+func (r reply) hasValue() bool {
+	return r.kind == '$' && r.number >= 0 || r.kind == '*' && r.number > 0
+}
+
+// readDigests reads the rest of a value, and returns its parts.
+func (c *bulkConn) readDigests(kind string, head reply, cover coverage) (_ map[string]part, err error) {
+	var digest []byte
+	switch h := sha256.New(); {
+	case kind == "stream":
+		return c.readStreamDigests(head)
+	case kind != "string":
+		digest, err = c.hashElements(h, kind, head.number)
+	case cover == allReplicated:
+		err = c.hashWithoutCache(h, head)
+		digest = h.Sum(nil)
+	default:
+		err = c.hashString(h, head)
+		digest = h.Sum(nil)
 	}
-	h, digest, sum := sha256.New(), make([]byte, sha256.Size), make([]byte, 0, sha256.Size)
-	if r.kind != '*' {
-		err := c.hashString(h, *r)
-		r.text = string(h.Sum(nil))
-		return err
-	}
-	for i := range r.number {
+	return map[string]part{"": {value: string(digest)}}, err
+}
+
+// hashElements reads count elements, and returns their digest. The members of a set, hash or sorted set are unique, so
+// their hashes are combined in a way that ignores their order.
+func (c *bulkConn) hashElements(h hash.Hash, kind string, count int64) ([]byte, error) {
+	digest, sum := make([]byte, sha256.Size), make([]byte, 0, sha256.Size)
+	for i := range count {
 		var item reply
 		var err error
 		if kind == "zset" && i%2 == 1 {
@@ -75,15 +96,14 @@ func (c *bulkConn) readDigest(kind string, r *reply) error {
 			err = c.hashString(h, item)
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
-		if i == r.number-1 || kind == "set" || kind != "list" && i%2 == 1 {
+		if i == count-1 || kind == "set" || kind != "list" && i%2 == 1 {
 			subtle.XORBytes(digest, digest, h.Sum(sum))
 			h.Reset()
 		}
 	}
-	r.text = string(digest)
-	return nil
+	return digest, nil
 }
 
 // scoreBits returns a score in a form that all engines and encodings share.
