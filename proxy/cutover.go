@@ -70,7 +70,8 @@ func (p *proxy) reportInherited(r *fleet.ProxyReport) {
 		}
 		status, _ := g.status()
 		heir := &r.Groups[at]
-		if r.Former = append(r.Former, status); heir.State != fleet.RouteWrong && status.State == fleet.RouteWrong {
+		r.Former = append(r.Former, status)
+		if heir.State != fleet.RouteWrong && status.State == fleet.RouteWrong {
 			heir.State, heir.Why = status.State, "the addresses of group "+g.name+": "+status.Why
 		}
 		if !p.unsaved {

@@ -17,7 +17,8 @@ tls = "both"
 // keepsPlaintext reports whether a proxy without a value of tls has served clients under a version up to 0.6.0. It
 // accepts plaintext until its settings have a value.
 func keepsPlaintext(c specfile.ProxyConfig, cache routeCache) bool {
-	return c.TLS == "" && !c.Local && (len(cache.Routes) > 0 && cache.Protocol == 0 || cache.KeepsPlaintext)
+	savedByOldProxy := len(cache.Routes) > 0 && cache.Protocol == 0
+	return c.TLS == "" && !c.Local && (savedByOldProxy || cache.KeepsPlaintext)
 }
 
 // UpgradeSettings writes that behavior into the settings file at path, and reports whether it had to.

@@ -58,7 +58,8 @@ func (p *proxy) readRoutes() map[string]fleet.Route {
 	}
 	cache, err := readCache(p.Config)
 	maps.Copy(routes, cache.Routes)
-	if p.keepsPlaintext = keepsPlaintext(p.Config, cache); p.keepsPlaintext {
+	p.keepsPlaintext = keepsPlaintext(p.Config, cache)
+	if p.keepsPlaintext {
 		p.Log.Warn(`this proxy accepts plaintext even for groups with tls = "on", as it did before its upgrade; ` +
 			`once all clients use TLS, set tls = "on" in its settings`)
 	}

@@ -11,7 +11,8 @@ import (
 // For returns a copy of n that logs in as the internal user for p, if the group has internal users.
 // Its methods still take the group password.
 func (n Network) For(p fleet.Purpose, own fleet.OwnUsers) Network {
-	if n.As = own.As(p); own == fleet.OwnUsersOnly {
+	n.As = own.As(p)
+	if own == fleet.OwnUsersOnly {
 		n.Admin = fleet.ForAdmin
 	}
 	return n

@@ -78,7 +78,8 @@ func parseMonitored(line string) (m monitored, ok bool) {
 	db, address, ok := strings.Cut(source, " ")
 	m.at, _ = strconv.ParseFloat(at, 64)
 	m.db, _ = strconv.Atoi(db)
-	if m.address = strings.Clone(address); strings.HasPrefix(address, "unix:") {
+	m.address = strings.Clone(address)
+	if strings.HasPrefix(address, "unix:") {
 		m.address = traffic.UnixSocket
 	}
 	var err error

@@ -224,7 +224,8 @@ func parseNotice(notice string) (h Hold, ok bool) {
 		h.text = fmt.Sprintf(slotNoticeFormat, ms, h.Step, at, slots)
 		h.Slots, err = fleet.ParseSlots(slots)
 	} else if _, err = fmt.Sscanf(notice, sampleNoticeFormat, &h.Sample, &at); err == nil {
-		if h.text = fmt.Sprintf(sampleNoticeFormat, h.Sample, at); h.Sample < 1 {
+		h.text = fmt.Sprintf(sampleNoticeFormat, h.Sample, at)
+		if h.Sample < 1 {
 			return h, false
 		}
 	}

@@ -118,7 +118,9 @@ func (s *SentinelClient) SetMonitor(ctx context.Context, m fleet.Monitor) error 
 		return err
 	}
 	is, err := s.Master(ctx, m.MasterName)
-	if err == nil && (is.Quorum != m.Quorum || is.DownAfter != m.DownAfter.Std() || is.FailoverTimeout != m.FailoverTimeout.Std() || is.ParallelSyncs != m.ParallelSyncs) {
+	applied := is.Quorum == m.Quorum && is.DownAfter == m.DownAfter.Std() &&
+		is.FailoverTimeout == m.FailoverTimeout.Std() && is.ParallelSyncs == m.ParallelSyncs
+	if err == nil && !applied {
 		err = fmt.Errorf("SENTINEL SET on %s: it replied OK, but has quorum %d, down-after %s, failover-timeout %s and parallel-syncs %d",
 			s.addr, is.Quorum, is.DownAfter, is.FailoverTimeout, is.ParallelSyncs)
 	}

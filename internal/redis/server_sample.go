@@ -178,8 +178,9 @@ func (c *sampledConnection) identify(of map[string]string) {
 		return
 	}
 	c.Name, c.User = traffic.Shorten(of["name"]), of["user"]
-	c.internal = c.internal || isInternalName(c.Name) || strings.ContainsAny(of["flags"], "SM") ||
-		strings.HasPrefix(c.User, fleet.OwnPrefix) && c.User != string(fleet.ForAdmin)
+	replicates := strings.ContainsAny(of["flags"], "SM")
+	internalUser := strings.HasPrefix(c.User, fleet.OwnPrefix) && c.User != string(fleet.ForAdmin)
+	c.internal = c.internal || isInternalName(c.Name) || replicates || internalUser
 }
 
 // count records a command. The commands are all that is known of a connection that closes before it is listed.

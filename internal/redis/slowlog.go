@@ -48,8 +48,9 @@ func (c *StatsClient) SlowCommands(ctx context.Context, n int, withArguments boo
 // isInternalName reports whether a connection is redfleet's or Sentinel's. A proxy's shared connections carry the
 // commands of applications.
 func isInternalName(client string) bool {
-	return client == ownClient || strings.HasPrefix(client, "redfleet-") && !strings.HasPrefix(client, traffic.LinkPrefix) ||
-		strings.HasPrefix(client, "sentinel-") && (strings.HasSuffix(client, "-cmd") || strings.HasSuffix(client, "-pubsub"))
+	ofRedfleet := strings.HasPrefix(client, "redfleet-") && !strings.HasPrefix(client, traffic.LinkPrefix)
+	ofSentinel := strings.HasPrefix(client, "sentinel-") && (strings.HasSuffix(client, "-cmd") || strings.HasSuffix(client, "-pubsub"))
+	return client == ownClient || ofRedfleet || ofSentinel
 }
 
 // isInternal reports whether redfleet, Sentinel or a replica sent a command.

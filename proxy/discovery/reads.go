@@ -25,7 +25,8 @@ func (po *poller) atStandbySite(ctx context.Context, in redis.Info) bool {
 	}
 	if c := &po.site; !c.refused && time.Since(c.askedAt) >= idleInterval {
 		standby, err := po.server.AtStandbySite(ctx, po.key.group)
-		if c.askedAt, c.refused = time.Now(), redis.Refused(err) && !redis.Busy(err); err == nil {
+		c.askedAt, c.refused = time.Now(), redis.Refused(err) && !redis.Busy(err)
+		if err == nil {
 			c.standby = standby
 		}
 	}

@@ -71,7 +71,8 @@ func (c *Client) Raw(within time.Duration) ([]byte, error) {
 		if n, err = c.Read(more); err != nil {
 			return nil, err
 		}
-		if c.unread = append(c.unread, more[:n]...); n == len(more) {
+		c.unread = append(c.unread, more[:n]...)
+		if n == len(more) {
 			more = make([]byte, 2*n)
 		}
 	}

@@ -39,7 +39,8 @@ func Run(t testing.TB, o relay.Options) Relay {
 	l := &o.Limits
 	l.Clients, l.ClientBuffer, l.GroupBuffer, l.Wait = cmp.Or(l.Clients, 1000), cmp.Or(l.ClientBuffer, 64<<20), cmp.Or(l.GroupBuffer, 1<<30), cmp.Or(l.Wait, 15*time.Second)
 	o.Timeout = cmp.Or(o.Timeout, waittest.Limit)
-	if o.Name, o.Poller, o.Clients, o.Log = cmp.Or(o.Name, "p1"), poller, new(atomic.Int64), DiscardLog(); o.Dial == nil {
+	o.Name, o.Poller, o.Clients, o.Log = cmp.Or(o.Name, "p1"), poller, new(atomic.Int64), DiscardLog()
+	if o.Dial == nil {
 		o.Dial = new(net.Dialer).DialContext
 	}
 	r := Relay{Relay: relay.New(o)}

@@ -90,8 +90,9 @@ func (s *session) shortenTimeout(r *request) {
 	args := resp.Args(nil, r.raw, -1)
 	at, unit := timeoutArg(args)
 	limit, err := strconv.ParseFloat(string(args[at]), 64)
-	if at == 0 || err != nil || !(limit > 0 && limit < 1e9) ||
-		unit == time.Millisecond && strings.ContainsAny(string(args[at]), ".eE") {
+	finite := err == nil && limit > 0 && limit < 1e9
+	needsInteger := unit == time.Millisecond
+	if at == 0 || !finite || needsInteger && strings.ContainsAny(string(args[at]), ".eE") {
 		return
 	}
 	left := max(time.Duration(limit*float64(unit))-waited, shortest).Truncate(time.Millisecond)

@@ -175,7 +175,10 @@ func (s *session) expectsReply() bool {
 // blocked reports whether the session is waiting only for a blocking command.
 func (s *session) blocked() bool {
 	r := s.queue.head
-	return r.is(blocks) && (r.is(waitsForReplicas) || r.state == sent && r.link.usable() || r.state == waiting)
+	if !r.is(blocks) {
+		return false
+	}
+	return r.is(waitsForReplicas) || r.state == waiting || r.state == sent && r.link.usable()
 }
 
 // failOutstanding fails the requests that were not answered in time.

@@ -66,8 +66,11 @@ func (l *link) hold(reply []byte) {
 
 // isPush reports whether a frame is certain to answer no command.
 func (l *link) isPush(frame []byte) bool {
-	return frame[0] == '>' || l.Monitors && frame[0] == '+' && '0' <= frame[1] && frame[1] <= '9' ||
-		l.Subscriptions > 0 && l.key.login.Protocol == resp.V2 && strings.HasSuffix(resp.First(frame), "message")
+	monitored := l.Monitors && frame[0] == '+' && '0' <= frame[1] && frame[1] <= '9'
+	if frame[0] == '>' || monitored {
+		return true
+	}
+	return l.Subscriptions > 0 && l.key.login.Protocol == resp.V2 && strings.HasSuffix(resp.First(frame), "message")
 }
 
 // release handles the replies that arrived before a round began.

@@ -64,7 +64,8 @@ func (s *session) followRedirect(r *request, once bool, where string) refusal {
 	number, address, _ := strings.Cut(where, " ")
 	slot, err := strconv.Atoi(number)
 	colon := strings.LastIndexByte(address, ':')
-	if err != nil || slot < 0 || slot >= fleet.SlotCount || colon < 0 || r.is(scripted) && slot != r.slot {
+	wellFormed := err == nil && slot >= 0 && slot < fleet.SlotCount && colon >= 0
+	if !wellFormed || r.is(scripted) && slot != r.slot {
 		return notRefused
 	}
 	var named fleet.Addr

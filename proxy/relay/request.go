@@ -64,8 +64,9 @@ const (
 
 // full reports whether the next command has to wait, because of the limits or an exclusive request.
 func (q *requestQueue) full() bool {
-	return q.tail != nil && q.tail.is(exclusive) || q.length >= maxQueued ||
-		q.length > 0 && (q.bytes >= maxQueuedBytes || q.length*q.replySize >= replyWindow)
+	afterExclusive := q.tail != nil && q.tail.is(exclusive)
+	tooLarge := q.length > 0 && (q.bytes >= maxQueuedBytes || q.length*q.replySize >= replyWindow)
+	return afterExclusive || q.length >= maxQueued || tooLarge
 }
 
 func (q *requestQueue) push(r *request) {

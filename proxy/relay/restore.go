@@ -75,7 +75,8 @@ func (s *session) restore() {
 // disconnect tells the client that. Publishers wait while the master changes, but not for the read port or for a link
 // that one master has dropped, and keyspace events never wait: a new master expires keys immediately.
 func (s *session) hasGap(sub subscription, l *link) bool {
-	return s.Reads || l != nil && l.server == s.subs.droppedBy || sub.namesKeyEvents() || s.relay.keyEvents && sub.matchesKeyEvents()
+	dropped := l != nil && l.server == s.subs.droppedBy
+	return s.Reads || dropped || sub.namesKeyEvents() || s.relay.keyEvents && sub.matchesKeyEvents()
 }
 
 // readyLink returns a ready dedicated link for a slot, or sets s.needsRestore and returns nil.

@@ -221,8 +221,11 @@ func (r *Relay) applyShards() {
 	for _, l := range r.links.all() {
 		// An unresponsive master may recover, so keep it until it is replaced.
 		s := l.server
-		left := !read[s] && !masters[s] && (s.master && complete || s.read && !s.master)
-		if left || l.key.reads && s.read && !read[s] || !l.key.reads && s.master && !masters[s] && complete {
+		unused := !read[s] && !masters[s]
+		left := unused && (s.master && complete || s.read && !s.master)
+		lostReadServer := l.key.reads && s.read && !read[s]
+		lostMaster := !l.key.reads && s.master && !masters[s] && complete
+		if left || lostReadServer || lostMaster {
 			if len(r.route.HeldSlots) > 0 {
 				l.drainMessages()
 			}

@@ -226,7 +226,8 @@ func (s *session) advance() {
 // parseNext turns the next command into requests and reports whether it made progress. A handover passes the input on
 // to the next relay, unless the client has left.
 func (s *session) parseNext() bool {
-	if s.closing || s.closed || s.relay.handover.frozen && !s.ended || s.queue.full() || s.outputFull() {
+	handingOver := s.relay.handover.frozen && !s.ended
+	if s.closing || s.closed || handingOver || s.queue.full() || s.outputFull() {
 		return false
 	}
 	command, used, err := s.in.parser.Next(s.in.data, s.relay.Limits.ClientBuffer, !s.Login.In)

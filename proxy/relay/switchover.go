@@ -13,7 +13,9 @@ func (r *Relay) AwaitDrained(limit time.Duration) bool {
 	return r.await(limit, func() bool {
 		drained := true
 		for _, l := range r.links.all() {
-			if !l.key.reads && l.busy() || l.confirms() && l.head != nil && !l.head.is(repeatable) && l.cancelBlocked() {
+			awaitsMaster := !l.key.reads && l.busy()
+			mayBlockOnWrite := l.confirms() && l.head != nil && !l.head.is(repeatable)
+			if awaitsMaster || mayBlockOnWrite && l.cancelBlocked() {
 				drained = false
 			}
 		}
@@ -39,7 +41,8 @@ func (s *session) missesMessages() bool {
 		return false
 	}
 	for r := s.queue.head; r != nil; r = r.next {
-		if r.is(listens) && (r.state == waiting || r.state == refused || r.state == sent && !r.link.retiredAt.IsZero()) {
+		unsent := r.state == waiting || r.state == refused
+		if r.is(listens) && (unsent || r.state == sent && !r.link.retiredAt.IsZero()) {
 			return true
 		}
 	}

@@ -13,7 +13,9 @@ import (
 func (s *session) invalidate() {
 	if s.Tracks != untracked && s.Login.Protocol == resp.V3 {
 		s.pushAfter([]byte(">2\r\n$10\r\ninvalidate\r\n_\r\n"), func(r *request) bool {
-			return r.state == answered && r.link != nil || r.state == sent && !r.link.closed && !r.is(blocks)
+			answeredByServer := r.state == answered && r.link != nil
+			answeredSoon := r.state == sent && !r.link.closed && !r.is(blocks)
+			return answeredByServer || answeredSoon
 		})
 	}
 }

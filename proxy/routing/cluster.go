@@ -101,7 +101,8 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 		out.Why = "no cluster master owns any slots"
 	}
 	if missing > 0 && best.Serves && len(out.Shards)-missing >= fleet.Majority(len(out.Shards)) {
-		if out.Outage = ShardUnreachable; len(failed) == missing {
+		out.Outage = ShardUnreachable
+		if len(failed) == missing {
 			out.Outage, out.Why = ShardLost, "the master "+failed[0].String()+" has failed; the other shards are served"
 		}
 	}

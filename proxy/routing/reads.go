@@ -91,7 +91,8 @@ func decideReads(m Memory, f Facts, named fleet.Addr, d Decision) (Memory, Decis
 		if next[s.Addr].IsZero() {
 			next[s.Addr] = f.linkLostAt(s)
 		}
-		if readable(s) && (s.LinkUp && s.Follows == named || d.Why != "" && hasSynced(s)) {
+		followsMaster := s.LinkUp && s.Follows == named
+		if readable(s) && (followsMaster || d.Why != "" && hasSynced(s)) {
 			candidates = append(candidates, s)
 		}
 	}
@@ -156,7 +157,8 @@ func shardReplicas(
 			continue
 		}
 		s := f.server(n.Addr)
-		if servers = append(servers, s); readable(s) && s.Follows == master.Addr && (s.LinkUp || headless && hasSynced(s)) {
+		servers = append(servers, s)
+		if readable(s) && s.Follows == master.Addr && (s.LinkUp || headless && hasSynced(s)) {
 			candidates = append(candidates, s)
 		}
 	}

@@ -54,7 +54,8 @@ func ReadFile(ctx context.Context, path string, o Options, progress func(what st
 	}
 	t, meter := newTally(o), &progressWriter{ctx: ctx, what: "reading " + path, size: stat.Size(), progress: progress}
 	head, err := rdb.MeasureFile(io.TeeReader(file, meter), t.addKey)
-	if t.Backup, t.At = path, head.Created.UTC(); t.At.IsZero() {
+	t.Backup, t.At = path, head.Created.UTC()
+	if t.At.IsZero() {
 		t.At = stat.ModTime().UTC()
 	}
 	switch {
@@ -82,7 +83,8 @@ type progressWriter struct {
 }
 
 func (w *progressWriter) Write(b []byte) (int, error) {
-	if w.done += int64(len(b)); w.size > 0 {
+	w.done += int64(len(b))
+	if w.size > 0 {
 		w.progress(w.what, float64(w.done)/float64(w.size))
 	}
 	return len(b), w.ctx.Err()

@@ -69,7 +69,8 @@ func (t *Tally) addKey(key rdb.Usage) {
 	t.prefixes.count(k.example[:len(t.options.prefixOf(name))], k)
 	t.Undercount = t.prefixes.undercount
 	if t.patterns != nil {
-		if t.name = appendPattern(t.name[:0], name); len(name) < len(key.Name) && t.name[len(t.name)-1] != '*' {
+		t.name = appendPattern(t.name[:0], name)
+		if len(name) < len(key.Name) && t.name[len(t.name)-1] != '*' {
 			t.name = append(t.name, '*')
 		}
 		t.patterns.count(t.name, k)

@@ -58,8 +58,8 @@ type partHeader struct {
 // holds reports whether the part contains position p of a shard.
 func (h *partHeader) holds(shard int, p Position) bool {
 	from, to := h.From.Shards[shard], h.To.Shards[shard]
-	return from.Offset <= p.Offset && p.Offset <= to.Offset &&
-		(p.ReplID == to.ReplID || p.ReplID == from.ReplID && p.Offset <= h.Shared[shard])
+	inRange := from.Offset <= p.Offset && p.Offset <= to.Offset
+	return inRange && (p.ReplID == to.ReplID || p.ReplID == from.ReplID && p.Offset <= h.Shared[shard])
 }
 
 // includes reports whether the mark is at or after a backup in every shard. Two clocks need not agree on that.

@@ -49,7 +49,10 @@ func (s *Side) Clear(ctx context.Context, mark string) error {
 		}
 		for i, r := range replies {
 			err := r.Err()
-			if err != nil && commands[i][0] != redis.OwnFlushMarker && (i == 0 || !isUnknownCommand(err) && !isOOM(err)) {
+			if err == nil || commands[i][0] == redis.OwnFlushMarker {
+				continue
+			}
+			if tolerated := i > 0 && (isUnknownCommand(err) || isOOM(err)); !tolerated {
 				return sh.wrapError(ctx, commands[i][0], err)
 			}
 		}

@@ -57,7 +57,8 @@ func CompareReplicas(ctx context.Context, sh Shard, o ReplicaOptions) ([]Replica
 	c := &comparison{ReplicaOptions: o, master: master}
 	for _, server := range sh.Replicas {
 		r := &replica{named: map[Key]bool{}}
-		if r.shard, r.diff.Err = openLive(ctx, sh, server, 0); r.diff.Err == nil {
+		r.shard, r.diff.Err = openLive(ctx, sh, server, 0)
+		if r.diff.Err == nil {
 			r.limited, r.diff.Err = openLive(ctx, sh, server, 2*maxScreened)
 		}
 		c.replicas = append(c.replicas, r)

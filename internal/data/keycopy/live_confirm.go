@@ -281,7 +281,8 @@ func (w *walker) judge(a *attempt, i int) finding {
 		theirs := a.states[n][i]
 		if n > 0 {
 			among := a.states[0][i].differs(theirs, a.now, w.sameExpiry)
-			f.agreed = f.agreed && (among == "" || among == absent || among == Oversized && a.keys[i].depth == byLength)
+			sameLength := among == Oversized && a.keys[i].depth == byLength
+			f.agreed = f.agreed && (among == "" || among == absent || sameLength)
 		}
 		// Each key counts in one walk only: the master's if the master has it, and otherwise the replica's.
 		ownWalk := w.extra == nil && before.kind != noKey || w.extra == r && before.kind == noKey

@@ -44,7 +44,8 @@ func (b batch) readLarge(ctx context.Context, k *suspect, s *state, size int64, 
 	}
 	p := &pieces{batch: b, name: k.name, between: o.betweenPieces, h: sha256.New()}
 	length, err := p.ask(ctx, command{counter, k.name})
-	if s.length, _ = length.(int64); err == nil && k.depth == inPieces {
+	s.length, _ = length.(int64)
+	if err == nil && k.depth == inPieces {
 		p.length, p.elementBytes = s.length, max(size/max(s.length, 1), 1)
 		p.count = min(max(pieceBytes/p.elementBytes, 1), pieceElements)
 		if s.parts, err = p.read(ctx, s.kind); err == nil {

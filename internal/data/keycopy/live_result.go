@@ -49,7 +49,8 @@ func (c *comparison) countEqual(replicas []*replica, equal, read int) {
 	for _, r := range replicas {
 		r.diff.Equal += int64(equal)
 	}
-	if c.keys += int64(read); c.Progress != nil {
+	c.keys += int64(read)
+	if c.Progress != nil {
 		c.Progress(c.keys)
 	}
 }

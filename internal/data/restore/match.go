@@ -69,7 +69,8 @@ func (r *Restore) checkMatching(ctx context.Context) error {
 	if p.Unfinished, err = r.target.Marked(ctx); err != nil {
 		return err
 	}
-	if p.Held = held.Keys; match.Replace {
+	p.Held = held.Keys
+	if match.Replace {
 		p.Lost = Loss{Changed: match.Existing.Keys, Examples: slices.Clone(match.Existing.Examples)}
 	}
 	r.Plan = p

@@ -32,8 +32,8 @@ func (l listing) all() []string { return slices.Concat(l.aofs, l.snapshots, l.ne
 // ofOneServer reports whether the entries are alternatives to each other, and not shards.
 func (l listing) ofOneServer() bool {
 	names := rdb.DefaultNames()
-	return slices.Contains(l.aofs, names.AOFDir) || slices.Contains(l.aofs, names.AOF) ||
-		len(l.snapshots) == 1 && (len(l.aofs) == 1 || len(l.aofs) == 0 && l.snapshots[0] == names.RDB)
+	hasDefaultAOF := slices.Contains(l.aofs, names.AOFDir) || slices.Contains(l.aofs, names.AOF)
+	return hasDefaultAOF || len(l.snapshots) == 1 && (len(l.aofs) == 1 || len(l.aofs) == 0 && l.snapshots[0] == names.RDB)
 }
 
 func listDirectory(dir location) (l listing, _ error) {

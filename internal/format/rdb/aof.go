@@ -267,7 +267,8 @@ func readManifest(path string) ([]manifestEntry, error) {
 			return nil, corrupt("a line is unterminated or too long")
 		}
 		e, ok := readEntry(strings.Trim(line, " \t\r\n"))
-		if !ok || e.kind == "b" && based || e.kind == "i" && e.seq <= last {
+		secondBase, outOfOrder := e.kind == "b" && based, e.kind == "i" && e.seq <= last
+		if !ok || secondBase || outOfOrder {
 			return nil, corrupt("invalid line " + strings.TrimSpace(line))
 		}
 		based = based || e.kind == "b"

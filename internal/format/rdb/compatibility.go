@@ -54,8 +54,9 @@ type Reader struct {
 func (f Files) UnreadableBy(by Reader) string {
 	newest := f.Newest()
 	manifest := newest == Successor || newest == AOF && f.AOF && !f.aof.single
+	needsValkey := newest == Snapshot && f.Aux.Foreign() || newest == AOF && f.aof.foreign
 	switch {
-	case !by.Valkey && (newest == Snapshot && f.Aux.Foreign() || newest == AOF && f.aof.foreign):
+	case needsValkey && !by.Valkey:
 		return "its data was written by Valkey 9 or later, in a format that this engine cannot read: reinstall that version, " +
 			`or set engine = "valkey" for the group again (run redfleet group remove, which keeps the data, then apply)`
 	case by.Synced:

@@ -93,7 +93,9 @@ func (f *Files) inspectLoose(aofDir string) error {
 func (f *Files) successor() []aofPart {
 	var next []aofPart
 	for _, p := range f.aof.loose {
-		if p.base && p.seq > f.aof.base && !p.info.ModTime().Before(f.aof.begun) || !p.base && p.seq > f.aof.incr {
+		newerBase := p.base && p.seq > f.aof.base && !p.info.ModTime().Before(f.aof.begun)
+		newerIncrement := !p.base && p.seq > f.aof.incr
+		if newerBase || newerIncrement {
 			next = append(next, p)
 		}
 	}

@@ -7,7 +7,8 @@ import (
 // SameTable reports whether two DUMP payloads, without their footers, are hash tables of a set or a hash that have the
 // same stored entries. Each server saves such a table in its own order.
 func SameTable(a, b string) bool {
-	if len(a) != len(b) || a == "" || a[0] != b[0] || a[0] != typeSet && a[0] != typeHash {
+	isTable := a != "" && (a[0] == typeSet || a[0] == typeHash)
+	if !isTable || len(a) != len(b) || a[0] != b[0] {
 		return false
 	}
 	x, okA := sortedEntries(a)
