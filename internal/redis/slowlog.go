@@ -49,7 +49,8 @@ func (c *StatsClient) SlowCommands(ctx context.Context, n int, withArguments boo
 // commands of applications.
 func isInternalName(client string) bool {
 	ofRedfleet := strings.HasPrefix(client, "redfleet-") && !strings.HasPrefix(client, traffic.LinkPrefix)
-	ofSentinel := strings.HasPrefix(client, "sentinel-") && (strings.HasSuffix(client, "-cmd") || strings.HasSuffix(client, "-pubsub"))
+	ofSentinel := strings.HasPrefix(client, "sentinel-") &&
+		(strings.HasSuffix(client, "-cmd") || strings.HasSuffix(client, "-pubsub"))
 	return client == ownClient || ofRedfleet || ofSentinel
 }
 

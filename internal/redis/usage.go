@@ -10,7 +10,7 @@ import (
 // those from a master, but not those in a loaded AOF.
 func (in *Info) Calls(command string) (calls int64) {
 	EachInfoLine(in.commandStats, func(name, stats string) {
-		if strings.EqualFold(strings.TrimPrefix(name, "cmdstat_"), command) { // the commands of a module can be in upper case
+		if strings.EqualFold(name, "cmdstat_"+command) { // the commands of a module can be in upper case
 			calls += numberField(stats, "calls")
 		}
 	})

@@ -10,12 +10,11 @@ import (
 // 100 bytes.
 const maxString = 64 << 10
 
-// The two high bits of a length byte, and the special encodings of a string.
-const (
-	len6, len14, lenWide, lenEncoded = 0, 1, 2, 3
+// The two high bits of a length byte. With 0, the other six are the length.
+const len14, lenWide, lenEncoded = 1, 2, 3
 
-	encInt8, encInt16, encInt32, encLZF = 0, 1, 2, 3
-)
+// encLZF is the encoding of a compressed string. Those below it are integers of 1, 2 and 4 bytes.
+const encLZF = 3
 
 // cursor decodes the lengths and strings of an RDB file or a DUMP payload. After an error, it returns zero values.
 type cursor struct {
