@@ -3,6 +3,7 @@ package observe
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"slices"
@@ -32,12 +33,31 @@ type aofCheck struct {
 //
 // A non-empty AOF can yield no keys, as after SET and DEL, which only loading it reveals. The agent
 // therefore stores the fingerprint when the server is empty, and treats matching files as empty.
+//
+// The part before the slash covers all files. The part after it covers the manifest only by the names that it lists,
+// because Redis 8 rewrites the manifest at shutdown, to add an offset.
 func (o *Observer) aofFingerprint(id fleet.InstanceID) string {
-	newest, size := newestOf(o.aofFiles(id))
+	names := rdb.DefaultNames()
+	manifest := filepath.Join(apply.Dir(o.DataDir, id), names.AOFDir, names.AOF+".manifest")
+	dataTime, dataSize := newestOf(slices.DeleteFunc(o.aofFiles(id), func(path string) bool { return path == manifest }))
+	newest, manifestSize := newestOf([]string{manifest})
+	if dataTime.After(newest) {
+		newest = dataTime
+	}
 	if newest.IsZero() {
 		return ""
 	}
-	return fmt.Sprintf("%d-%d", newest.UnixNano(), size)
+	return fmt.Sprintf("%d-%d/%d-%d-%x", newest.UnixNano(), dataSize+manifestSize, dataTime.UnixNano(), dataSize, listedChecksum(manifest))
+}
+
+// listedChecksum returns a checksum of the names of the files that a manifest makes the engine load.
+func listedChecksum(manifest string) uint32 {
+	base, increments, _ := rdb.Listed(manifest) // a missing or damaged manifest lists nothing
+	listed := filepath.Base(base)
+	for _, path := range increments {
+		listed += "/" + filepath.Base(path)
+	}
+	return crc32.ChecksumIEEE([]byte(listed))
 }
 
 // dataBytes returns the total size of an instance's data files.
@@ -139,7 +159,7 @@ func (o *Observer) emptied(id fleet.InstanceID, files rdb.Files, m converge.Memo
 		d.Restored = !m.HadData && !m.AOFWasOff && files.PutSince(at)
 		return d
 	}
-	if o.aofFingerprint(id) != m.EmptyMark || m.HadData && !files.PutOver() { // HadData means that it had functions
+	if !sameAOF(m.EmptyMark, o.aofFingerprint(id)) || m.HadData && !files.PutOver() { // HadData means that it had functions
 		return d
 	}
 	d.AOFIsEmpty, d.Outlived = files.AOF, m.Knows(files.Aux.ReplID) && files.SnapshotBefore(at)

@@ -2,6 +2,7 @@ package observe
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,13 +26,17 @@ func TestEmptied(t *testing.T) {
 		return head + "\xfa\x07repl-id\x28" + lineage + strings.TrimPrefix(rdbtest.RDB("precious"), head)
 	}
 	const names = "file appendonly.aof.1.base.rdb seq 1 type b\nfile appendonly.aof.1.incr.aof seq 1 type i\n"
-	const dump, aof = "dump.rdb", "appendonlydir"
+	const dump, aof, manifest = "dump.rdb", "appendonlydir", "appendonlydir/appendonly.aof.manifest"
+	shutdown := write(manifest, strings.TrimSuffix(names, "\n")+" startoffset 0 endoffset 2\n")
+	unlistBase := write(manifest, "file appendonly.aof.1.incr.aof seq 1 type i\n")
 	gone := rdbtest.Set("gone") + rdbtest.Del("gone")
 	for name, c := range map[string]struct {
 		lineage, incr string
 		// since changes the files after the last poll.
 		since   func(dir string) error
 		hadData bool
+		// oldMark selects the fingerprint that 0.6.0 stored.
+		oldMark bool
 		want    converge.Disk
 	}{
 		"a snapshot of before all was deleted":               {lineage: own, incr: gone, want: converge.Disk{AOFIsEmpty: true, Outlived: true}},
@@ -42,6 +47,12 @@ func TestEmptied(t *testing.T) {
 		"the AOF alone was moved away":                       {lineage: own, incr: gone, since: remove(aof), want: converge.Disk{PassedOver: true}},
 		"a backup in place of the AOF of a server with data": {lineage: own, incr: gone, hadData: true, since: both(remove(aof), again(dump)), want: converge.Disk{PassedOver: true}},
 		"written to since":                                   {lineage: own, incr: gone, since: write("appendonlydir/appendonly.aof.1.incr.aof", rdbtest.Set("new"))},
+
+		"a backup after a shutdown of Redis 8": {lineage: own, incr: gone, since: both(shutdown, again(dump)),
+			want: converge.Disk{AOFIsEmpty: true, PassedOver: true}},
+		"the manifest lists other files": {lineage: own, incr: gone, since: unlistBase},
+		"an old mark":                    {lineage: own, incr: gone, oldMark: true, want: converge.Disk{AOFIsEmpty: true, Outlived: true}},
+		"an old mark, and other files":   {lineage: own, incr: gone, oldMark: true, since: unlistBase},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -55,6 +66,10 @@ func TestEmptied(t *testing.T) {
 				errtest.Must(t, os.WriteFile(filepath.Join(dir, aof, path), []byte(text), 0o600))
 			}
 			m := converge.Memory{Started: true, EmptyMark: o.aofFingerprint(g.ID), HadData: c.hadData, ReplID: own}
+			if c.oldMark {
+				newest, size := newestOf(o.aofFiles(g.ID))
+				m.EmptyMark = fmt.Sprintf("%d-%d", newest.UnixNano(), size)
+			}
 			if c.since != nil {
 				time.Sleep(1100 * time.Millisecond)
 				errtest.Must(t, c.since(dir))
