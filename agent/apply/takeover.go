@@ -166,7 +166,7 @@ func (a *Applier) checkMovable(from, to string, names rdb.Names) error {
 			return otherDisk(is, will)
 		}
 		for _, path := range paths {
-			if err := a.walkNotOwned(path, func(string) error { return nil }); err != nil {
+			if err := a.walkNotOwned(path, func(*os.Root, string) error { return nil }); err != nil {
 				return err
 			}
 		}
@@ -245,51 +245,6 @@ func inHostMountNamespace(do func() error) error {
 		done <- err
 	}()
 	return <-done
-}
-
-// chownTree recursively chowns path to the instance user. It follows no symlinks, and refuses hard
-// links, which may be another user's files.
-func (a *Applier) chownTree(path string) error {
-	return a.walkNotOwned(path, func(p string) error { return os.Lchown(p, a.Owner.UID, a.Owner.GID) })
-}
-
-// walkNotOwned calls do for everything under path not owned by the instance user.
-func (a *Applier) walkNotOwned(path string, do func(string) error) error {
-	if a.Owner == nil {
-		return nil
-	}
-	return filepath.WalkDir(path, func(p string, e fs.DirEntry, err error) error {
-		if err != nil {
-			if errors.Is(err, fs.ErrNotExist) && p == path {
-				return nil
-			}
-			return err
-		}
-		var st unix.Stat_t
-		if err := unix.Lstat(p, &st); err != nil {
-			return err
-		}
-		if int(st.Uid) == a.Owner.UID && int(st.Gid) == a.Owner.GID {
-			return nil
-		}
-		if e.Type().IsRegular() && st.Nlink > 1 {
-			return fmt.Errorf("%s %w, so its owner is not changed to the instance user; remove the other link", p, errHardLink)
-		}
-		return do(p)
-	})
-}
-
-var errHardLink = errors.New("has another hard link")
-
-// chownData chowns a backup that root placed in dir, which the engine would load and then fail to
-// write to. Hard-linked files are left unchanged.
-func (a *Applier) chownData(dir string) error {
-	for _, data := range dataNames() {
-		if err := a.chownTree(filepath.Join(dir, data)); err != nil && !errors.Is(err, errHardLink) {
-			return err
-		}
-	}
-	return nil
 }
 
 func syncDir(path string) error {

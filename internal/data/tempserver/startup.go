@@ -4,14 +4,18 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
-	"time"
+	"strings"
 
 	"github.com/redfleet/redfleet/internal/redis/engine"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 	"github.com/redfleet/redfleet/internal/sys/safefile"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Log describes a file of commands.
@@ -75,19 +79,60 @@ func Compact(ctx context.Context, e engine.Engine, files Files, work string) (sn
 	return snapshot, withLoaded(ctx, e, Files{Base: snapshot}, work, func(*Server) error { return nil })
 }
 
-func withLoaded(ctx context.Context, e engine.Engine, files Files, parent string, use func(*Server) error) error {
-	d, err := NewDir(parent)
+// withLoaded passes a server that has loaded files to use. Root may call it with a directory work that belongs to e.RunAs,
+// who can replace any path in it with a symbolic link at any time. It therefore writes only through a descriptor.
+func withLoaded(ctx context.Context, e engine.Engine, files Files, work string, use func(*Server) error) error {
+	private, err := safefile.MkdirPrivate(work)
+	if err != nil {
+		return err
+	}
+	defer private.Close() // the caller removes work
+	pinned := osdep.ShortPath(private)
+	if err := withLoadedIn(ctx, e, files, pinned, use); err != nil {
+		return errors.New(strings.ReplaceAll(err.Error(), pinned, private.Name())) // the descriptor means nothing to an operator
+	}
+	return nil
+}
+
+// withLoadedIn runs the server in a new directory under parent, which e.RunAs must be unable to list or change. That user
+// cannot guess the name, and so cannot enter the directory before it has been filled and handed over.
+func withLoadedIn(ctx context.Context, e engine.Engine, files Files, parent string, use func(*Server) error) error {
+	path := filepath.Join(parent, rand.Text())
+	if err := os.Mkdir(path, 0o700); err != nil {
+		return err
+	}
+	d, err := lockDir(path)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = d.Remove() }() // the caller removes parent
-	if err := d.Put(files, time.Time{}); err != nil {
-		return err
-	}
-	s, err := Start(ctx, e, d, nil)
+	s, err := startFrom(ctx, e, d, files)
 	if err != nil {
 		return err
 	}
 	defer s.Stop()
 	return use(s)
+}
+
+// startFrom is like Start for files outside d. The server cannot follow a link into d, whose path is valid only in this process.
+func startFrom(ctx context.Context, e engine.Engine, d *Dir, files Files) (*Server, error) {
+	s := &Server{Engine: e, dir: d, head: files.Head()}
+	if free := freeMemory(os.DirFS("/")); s.head.UsedMem > free {
+		return nil, fmt.Errorf("%w: it needs %s of memory, and %s is available", ErrNoSpace, text.Bytes(s.head.UsedMem), text.Bytes(max(free, 0)))
+	}
+	if files.Base != "" && !isSnapshot(files.Base) {
+		files = Files{Increments: files.all()}
+	}
+	config, err := s.stageSnapshot(files.Base)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.start(ctx, settings+config); err != nil {
+		return nil, err
+	}
+	if err := s.load(ctx, files.Base, files.Increments, nil); err != nil {
+		s.Stop()
+		return nil, err
+	}
+	return s, nil
 }

@@ -1,6 +1,7 @@
 package safefile
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -42,6 +43,37 @@ func Mkdir(path string, mode fs.FileMode) error {
 		}
 	}
 	return parent.Sync()
+}
+
+// MkdirPrivate creates and opens a directory in parent that stays the caller's. Others can pass through it, but neither
+// list nor change it. The parent's owner can still replace its name, so the caller must use only the descriptor.
+func MkdirPrivate(parent string) (*os.File, error) {
+	in, err := openDir(parent)
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	at, name := int(in.Fd()), rand.Text()
+	path := filepath.Join(parent, name)
+	if err := unix.Mkdirat(at, name, 0o700); err != nil {
+		return nil, &fs.PathError{Op: "create directory", Path: path, Err: err}
+	}
+	fd, err := unix.Openat(at, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, &fs.PathError{Op: "open directory", Path: path, Err: err}
+	}
+	var opened unix.Stat_t
+	if err = unix.Fstat(fd, &opened); err == nil && int(opened.Uid) != os.Geteuid() {
+		err = fs.ErrPermission // it has already been replaced
+	}
+	if err == nil {
+		err = unix.Fchmod(fd, 0o711)
+	}
+	if err != nil {
+		_ = unix.Close(fd)
+		return nil, &fs.PathError{Op: "create directory", Path: path, Err: err}
+	}
+	return os.NewFile(uintptr(fd), path), nil
 }
 
 // Link hard-links a regular file to an unused name, atomically and durably. It copies instead if
