@@ -119,6 +119,7 @@ func libraryOwners() map[string][]string {
 		"github.com/godbus/dbus":       {"systemd"},
 		"github.com/prometheus":        {"internal/sys/metrics"},
 		humanize:                       {"internal/text"},
+		"golang.org/x/text/encoding":   {"internal/sys/textfile"},
 		"filippo.io/age":               {"internal/security/secret"},
 		"github.com/minio":             {"internal/data/storage", "internal/data/storage/storetest"},
 		"github.com/pkg/sftp":          {"internal/data/storage"},

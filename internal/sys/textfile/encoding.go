@@ -2,76 +2,28 @@ package textfile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
-	"slices"
-	"unicode/utf16"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 var (
-	bomUTF8    = []byte("\ufeff")
-	bomUTF16LE = []byte{0xff, 0xfe}
-	bomUTF16BE = []byte{0xfe, 0xff}
-	bomUTF32LE = []byte{0xff, 0xfe, 0, 0}
-	bomUTF32BE = []byte{0, 0, 0xfe, 0xff}
-)
-
-var (
-	errUTF32        = errors.New("is encoded in UTF-32; save it as UTF-8")
-	errNoBOM        = errors.New("looks like UTF-16 without a byte-order mark, and cannot be decoded reliably; save it as UTF-8")
+	errZeroByte     = errors.New("has a zero byte, so it is damaged, UTF-32, or UTF-16 without a byte-order mark; save it as UTF-8")
 	errInvalidUTF16 = errors.New("starts as UTF-16 but is not valid UTF-16 throughout; save it as UTF-8")
 )
 
-// Text converts b to UTF-8 without a byte-order mark, since Notepad and PowerShell add a mark or
-// write UTF-16. Input without a mark is not converted, because its code page is unknown.
+// Text converts b to UTF-8 without a byte-order mark, since Notepad and PowerShell add a mark or write UTF-16. Input
+// without a mark is not converted: its code page is unknown, or it is binary, like a certificate in DER form.
 func Text(b []byte) ([]byte, error) {
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), b)
+	converted := !bytes.HasSuffix(b, text)
 	switch {
-	case bytes.HasPrefix(b, bomUTF8):
-		return b[len(bomUTF8):], nil
-	case bytes.HasPrefix(b, bomUTF32LE), bytes.HasPrefix(b, bomUTF32BE):
-		return nil, errUTF32
-	case bytes.HasPrefix(b, bomUTF16LE):
-		return fromUTF16(b[2:], binary.LittleEndian)
-	case bytes.HasPrefix(b, bomUTF16BE):
-		return fromUTF16(b[2:], binary.BigEndian)
-	case everySecondIsZero(b):
-		return nil, errNoBOM
-	}
-	return b, nil
-}
-
-func fromUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {
-	units := make([]uint16, len(b)/2)
-	for i := range units {
-		units[i] = order.Uint16(b[2*i:])
-	}
-	// Decode replaces an unpaired surrogate, which the round trip detects.
-	runes := utf16.Decode(units)
-	if len(b)%2 != 0 || !slices.Equal(utf16.Encode(runes), units) {
+	case bytes.IndexByte(text[:min(2, len(text))], 0) >= 0:
+		return nil, errZeroByte
+	case err != nil, converted && bytes.ContainsRune(text, utf8.RuneError): // the decoder replaces what is invalid
 		return nil, errInvalidUTF16
 	}
-	return []byte(string(runes)), nil
-}
-
-// everySecondIsZero reports whether b looks like UTF-16. It tolerates some characters beyond
-// Latin-1, which have no zero byte.
-func everySecondIsZero(b []byte) bool {
-	if len(b) < 2 || len(b)%2 != 0 {
-		return false
-	}
-	for at := range 2 {
-		zeros, others := 0, 0
-		for i := 0; i < len(b); i += 2 {
-			if b[i+at] == 0 {
-				zeros++
-			}
-			if b[i+1-at] != 0 {
-				others++
-			}
-		}
-		if 2*zeros > len(b)/2 && others == len(b)/2 {
-			return true
-		}
-	}
-	return false
+	return text, nil
 }

@@ -36,8 +36,10 @@ func TestText(t *testing.T) {
 		{"UTF-16 with half a sign", "\xff\xfe\x3d\xd8", "", "not valid UTF-16"},
 		{"UTF-32", "\xff\xfe\x00\x00a\x00\x00\x00", "", "UTF-32"},
 		{"a code page, which has no mark", "caf\xe9", "caf\xe9", ""},
-		{"a zero byte in a text", "a\x00bcd", "a\x00bcd", ""},
-		{"zeros in half of the places", "a\x00bc", "a\x00bc", ""},
+		{"UTF-32, the higher byte first", "\x00\x00\xfe\xff\x00\x00\x00a", "", "UTF-32"},
+		{"a code page after a mark", "\ufeffcaf\xe9", "caf\xe9", ""},
+		{"a replacement character in UTF-8", "\ufeffa\ufffd", "a\ufffd", ""},
+		{"DER", "\x30\x82\x01\x00\x00\xff", "\x30\x82\x01\x00\x00\xff", ""},
 	} {
 		got, err := Text([]byte(c.saved))
 		switch {
