@@ -5,9 +5,11 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
-	"os"
+	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/prometheus/procfs"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -95,8 +97,12 @@ func (s *Supervisor) statusFromCgroup(name fleet.InstanceID) (fleet.UnitStatus, 
 	if err != nil || m.pid == 0 {
 		return fleet.UnitStatus{}, false
 	}
-	groups, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", m.pid))
-	if err != nil || !strings.Contains(string(groups), "/"+unit) {
+	process, err := procfs.NewProc(m.pid)
+	if err != nil {
+		return fleet.UnitStatus{}, false
+	}
+	groups, _ := process.Cgroups() // empty if it has just exited
+	if !slices.ContainsFunc(groups, func(g procfs.Cgroup) bool { return strings.Contains(g.Path, "/"+unit) }) {
 		return fleet.UnitStatus{}, false
 	}
 	return fleet.UnitStatus{State: fleet.UnitActive, PID: m.pid, Invocation: m.invocation}, true

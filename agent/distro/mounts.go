@@ -3,10 +3,11 @@ package distro
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"github.com/prometheus/procfs"
 )
 
 // otherFilesystem returns why from cannot be renamed into to, or "". Unlike a rename, a copy could
@@ -21,16 +22,16 @@ func otherFilesystem(from, to string) string {
 			from, to, changeDataDir(to))
 	}
 	// The move uses the host's mount namespace, not the agent's.
-	table, err := os.ReadFile("/proc/1/mountinfo")
+	table, err := procfs.GetProcMounts(1)
 	if err != nil {
 		return "" // the move itself fails safely
 	}
-	return otherMount(string(table), from, to)
+	return otherMount(table, from, to)
 }
 
 // otherMount returns a refusal if the paths are on different mounts. Rename then fails even within
 // one file system.
-func otherMount(table, from, to string) string {
+func otherMount(table []*procfs.MountInfo, from, to string) string {
 	a, b := mountOf(table, from), mountOf(table, to)
 	if a == b {
 		return ""
@@ -46,18 +47,15 @@ func changeDataDir(current string) string {
 		"This does not affect clients"
 }
 
-// mountOf returns the mount point of path in a proc_pid_mountinfo(5) table.
-func mountOf(table, path string) (found string) {
+// mountOf returns the mount point of path.
+func mountOf(table []*procfs.MountInfo, path string) (found string) {
 	if resolved, err := filepath.EvalSymlinks(path); err == nil {
 		path = resolved
 	}
 	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-	for line := range strings.Lines(table) {
-		fields := strings.Split(line, " ")
-		if len(fields) < 5 {
-			continue
-		}
-		if at := unescape.Replace(fields[4]); len(at) > len(found) && strings.HasPrefix(path+"/", strings.TrimSuffix(at, "/")+"/") {
+	for _, mount := range table {
+		at := unescape.Replace(mount.MountPoint) // procfs leaves it as in proc_pid_mountinfo(5)
+		if len(at) > len(found) && strings.HasPrefix(path+"/", strings.TrimSuffix(at, "/")+"/") {
 			found = at
 		}
 	}

@@ -3,14 +3,13 @@ package distro
 import (
 	"strings"
 	"testing"
+
+	"github.com/prometheus/procfs"
 )
 
 // TestBindMounts checks that a move across mounts is refused before it can fail at a restart.
 func TestBindMounts(t *testing.T) {
-	const table = `22 1 8:1 / / rw,relatime shared:1 - ext4 /dev/sda1 rw
-40 22 8:1 /srv/a /m/redis rw,relatime shared:1 - ext4 /dev/sda1 rw
-41 22 8:1 /srv/b /m/my\040data rw,relatime shared:1 - ext4 /dev/sda1 rw
-`
+	table := []*procfs.MountInfo{{MountPoint: "/"}, {MountPoint: "/m/redis"}, {MountPoint: `/m/my\040data`}}
 	for _, tc := range []struct{ from, to, want string }{
 		{"/m/redis", "/m/redfleet", "under the mount /m/redis, but /m/redfleet is under /,"},
 		{"/m/other", "/m/my data/redfleet", "under /m/my data,"},

@@ -2,12 +2,12 @@ package observe
 
 import (
 	"context"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/prometheus/procfs"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/insync"
@@ -55,18 +55,12 @@ func limitedByOpenFiles(name, got string, pid int) bool {
 	if name != "maxclients" || pid == 0 {
 		return false
 	}
-	limits, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "limits"))
+	process, err := procfs.NewProc(pid)
 	if err != nil {
 		return false
 	}
-	for line := range strings.Lines(string(limits)) {
-		if rest, found := strings.CutPrefix(line, "Max open files"); found {
-			fields := strings.Fields(rest)
-			files, err := strconv.Atoi(append(fields, "")[0])
-			return err == nil && got == strconv.Itoa(files-ownFiles)
-		}
-	}
-	return false
+	limits, err := process.Limits()
+	return err == nil && got == strconv.FormatUint(limits.OpenFiles-ownFiles, 10)
 }
 
 // driftCheck caches the last result of Drift.

@@ -3,6 +3,7 @@ package preflight
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -41,14 +42,15 @@ func TestOtherRedis(t *testing.T) {
 	process := func(comm, cwd string) map[string]string {
 		return map[string]string{"/proc/77/comm": comm + "\n", "/proc/77/cwd": "-> " + cwd, "/proc/self/comm": "redis-server"}
 	}
+	childStat := fmt.Sprintf("77 (redis-server) R %d 77", os.Getpid()) + strings.Repeat(" 0", 47)
 	runCases(t, "other-redis", map[string]fileCase{
-		"none":                              {want: OK, seen: "none running"},
+		"none":                              {files: map[string]string{"/proc/1/comm": "systemd"}, want: OK, seen: "none running"},
 		"our own":                           {files: process("redis-server", "/var/lib/redfleet/redis-main-6379"), want: OK, seen: "1 run"},
 		"the distribution's":                {files: process("redis-server", "/var/lib/redis"), want: Warning, seen: "redis-server (pid 77, in /var/lib/redis)"},
 		"a sentinel":                        {files: process("redis-sentinel", "/"), want: Warning, seen: "redis-sentinel"},
 		"a name cut by comm":                {files: process("valkey-sentinel", "/"), want: Warning, seen: "valkey-sentinel"},
 		"in our directory, not one of ours": {files: process("valkey-server", "/var/lib/redfleet"), want: Warning, seen: "valkey-server"},
-		"our own question":                  {files: map[string]string{"/proc/77/comm": "redis-server", "/proc/77/stat": fmt.Sprintf("77 (redis-server) R %d 77", os.Getpid())}, want: OK},
+		"our own question":                  {files: map[string]string{"/proc/77/comm": "redis-server", "/proc/77/stat": childStat}, want: OK},
 		"something else":                    {files: process("nginx", "/"), want: OK},
 	})
 }

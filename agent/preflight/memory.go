@@ -2,26 +2,29 @@ package preflight
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"strconv"
 	"strings"
+
+	"github.com/prometheus/procfs"
 
 	"github.com/redfleet/redfleet/internal/text"
 )
 
 // gatherMemory returns MemTotal from /proc/meminfo in bytes.
 func gatherMemory(_ context.Context, in *Input) (int64, error) {
-	text, err := in.read("/proc/meminfo")
+	proc, err := procfs.NewFS(in.path("/proc"))
 	if err != nil {
 		return 0, err
 	}
-	for line := range strings.Lines(text) {
-		if fields := strings.Fields(line); len(fields) >= 2 && fields[0] == "MemTotal:" {
-			kib, err := strconv.ParseInt(fields[1], 10, 64)
-			return kib << 10, err
-		}
+	memory, err := proc.Meminfo()
+	if err != nil {
+		return 0, err
 	}
-	return 0, fmt.Errorf("/proc/meminfo has no MemTotal")
+	if memory.MemTotalBytes == nil {
+		return 0, errors.New("/proc/meminfo has no MemTotal")
+	}
+	return int64(*memory.MemTotalBytes), nil
 }
 
 // checkMemory compares maxmemory with total rather than free memory, because the sum includes

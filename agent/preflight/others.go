@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
+
+	"github.com/prometheus/procfs"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/netport"
@@ -16,7 +16,8 @@ import (
 
 // otherFact is a running Redis or Sentinel process.
 type otherFact struct {
-	pid, name, dir string
+	pid       int
+	name, dir string
 }
 
 // programs returns the process names of servers and sentinels. The longest just fits the 15
@@ -27,27 +28,27 @@ func programs() []string {
 }
 
 func gatherOthers(_ context.Context, in *Input) ([]otherFact, error) {
+	proc, err := procfs.NewFS(in.path("/proc"))
+	if err != nil {
+		return nil, err
+	}
+	all, err := proc.AllProcs()
 	var facts []otherFact
-	for _, file := range in.glob("/proc/[0-9]*/comm") {
-		name, err := in.read(file)
-		if err != nil || !slices.Contains(programs(), name) || in.child(path.Dir(file)) { // err: it has exited
+	for _, p := range all {
+		name, _ := p.Comm() // empty if it has exited
+		if !slices.Contains(programs(), name) || isOwnChild(p) {
 			continue
 		}
-		dir, err := os.Readlink(in.path(path.Dir(file) + "/cwd"))
-		if err != nil {
-			dir = ""
-		}
-		facts = append(facts, otherFact{pid: path.Base(path.Dir(file)), name: name, dir: dir})
+		dir, _ := p.Cwd() // empty if it is another user's
+		facts = append(facts, otherFact{pid: p.PID, name: name, dir: dir})
 	}
-	return facts, nil
+	return facts, err
 }
 
-// child reports whether process is our own child, such as an engine version probe.
-func (in *Input) child(process string) bool {
-	text, err := in.read(process + "/stat")
-	// The name is in parentheses and may contain any character (proc(5)).
-	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
-	return err == nil && len(fields) > 1 && fields[1] == strconv.Itoa(os.Getpid())
+// isOwnChild reports whether this process has started p, as it does to probe an engine's version.
+func isOwnChild(p procfs.Proc) bool {
+	stat, err := p.Stat()
+	return err == nil && stat.PPID == os.Getpid()
 }
 
 func checkOtherServers(in *Input, facts []otherFact) Finding {
@@ -63,7 +64,7 @@ func checkOtherServers(in *Input, facts []otherFact) Finding {
 		if f.dir != "" {
 			where = "in " + f.dir
 		}
-		others = append(others, fmt.Sprintf("%s (pid %s, %s)", f.name, f.pid, where))
+		others = append(others, fmt.Sprintf("%s (pid %d, %s)", f.name, f.pid, where))
 	}
 	if len(others) > 0 {
 		return warn("identify it with systemctl status PID; redfleet adopt can take it over while it runs",

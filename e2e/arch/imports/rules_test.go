@@ -113,19 +113,20 @@ func libraryOwners() map[string][]string {
 		// in bulk; machinetest, bench, demo and drill/recorder act as applications.
 		"github.com/redis/go-redis": {"internal/redis", "internal/redis/engine", "internal/data/keycopy", "internal/data/keycopy/keytest", "internal/data/tempserver", "internal/redis/redistest", "e2e/harness/machinetest", "e2e/harness/writetest", "e2e/bench", "e2e/demo", "internal/drill/recorder"},
 		// lab writes the files that specfile reads.
-		"github.com/BurntSushi/toml":   {"internal/config/specfile", "admin/lab"},
-		"github.com/spf13/cobra":       {"cmd/redfleet/..."},
-		"github.com/coreos/go-systemd": {"systemd"},
-		"github.com/godbus/dbus":       {"systemd"},
-		"github.com/prometheus":        {"internal/sys/metrics"},
-		humanize:                       {"internal/text"},
-		"golang.org/x/text/encoding":   {"internal/sys/textfile"},
-		"filippo.io/age":               {"internal/security/secret"},
-		"github.com/minio":             {"internal/data/storage", "internal/data/storage/storetest"},
-		"github.com/pkg/sftp":          {"internal/data/storage"},
-		"github.com/chromedp":          {"e2e/loopback/page/pagetest"},
-		"k8s.io":                       {"kubernetes/..."},
-		"sigs.k8s.io":                  {"kubernetes/..."},
+		"github.com/BurntSushi/toml":          {"internal/config/specfile", "admin/lab"},
+		"github.com/spf13/cobra":              {"cmd/redfleet/..."},
+		"github.com/coreos/go-systemd":        {"systemd"},
+		"github.com/godbus/dbus":              {"systemd"},
+		"github.com/prometheus/client_golang": {"internal/sys/metrics"},
+		"github.com/prometheus/procfs":        {"internal/sys/netport", "internal/sys/process", "systemd", "agent/distro", "agent/observe", "agent/preflight"},
+		humanize:                              {"internal/text"},
+		"golang.org/x/text/encoding":          {"internal/sys/textfile"},
+		"filippo.io/age":                      {"internal/security/secret"},
+		"github.com/minio":                    {"internal/data/storage", "internal/data/storage/storetest"},
+		"github.com/pkg/sftp":                 {"internal/data/storage"},
+		"github.com/chromedp":                 {"e2e/loopback/page/pagetest"},
+		"k8s.io":                              {"kubernetes/..."},
+		"sigs.k8s.io":                         {"kubernetes/..."},
 	}
 }
 

@@ -3,17 +3,16 @@
 package netport
 
 import (
-	"encoding/binary"
-	"encoding/hex"
+	"cmp"
 	"errors"
 	"fmt"
+	"iter"
 	"net"
 	"net/netip"
 	"os"
-	"path/filepath"
-	"strconv"
-	"strings"
 	"syscall"
+
+	"github.com/prometheus/procfs"
 )
 
 // Process is a listening process. The zero value means that it cannot be inspected, as with other
@@ -104,74 +103,51 @@ func Owner(addr netip.AddrPort) (Process, bool) {
 // Owners is like Owner for several addresses, in one scan of /proc. Unused addresses are omitted.
 func Owners(addrs []netip.AddrPort) map[netip.AddrPort]Process {
 	out := map[netip.AddrPort]Process{}
-	inodes := map[string][]netip.AddrPort{}
-	for _, file := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
-		data, err := os.ReadFile(file)
-		if err != nil {
-			continue
-		}
-		for line := range strings.Lines(string(data)) {
-			at, inode, ok := parseListener(line)
-			if !ok {
-				continue
-			}
-			for _, addr := range addrs {
-				if at.Port() == addr.Port() && (at.Addr() == addr.Addr().Unmap() || at.Addr().IsUnspecified()) {
-					out[addr] = Process{}
-					inodes["socket:["+inode+"]"] = append(inodes["socket:["+inode+"]"], addr)
-				}
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return out // as on macOS
+	}
+	sockets := map[string][]netip.AddrPort{} // by the target of a descriptor's link
+	for at, inode := range listeners(proc) {
+		for _, addr := range addrs {
+			if at.Port() == addr.Port() && (at.Addr() == addr.Addr().Unmap() || at.Addr().IsUnspecified()) {
+				target := fmt.Sprintf("socket:[%d]", inode)
+				out[addr], sockets[target] = Process{}, append(sockets[target], addr)
 			}
 		}
 	}
-	if len(inodes) == 0 {
+	if len(sockets) == 0 {
 		return out
 	}
-	fds, _ := filepath.Glob("/proc/[0-9]*/fd/[0-9]*") // the pattern is valid
-	for _, fd := range fds {
-		target, err := os.Readlink(fd)
-		if err != nil {
-			continue // exited, or owned by another user
-		}
-		for _, addr := range inodes[target] {
-			out[addr] = processOf(fd)
+	all, _ := proc.AllProcs() // without them, the owners stay unknown
+	for _, p := range all {
+		targets, _ := p.FileDescriptorTargets() // none if it has exited, or is another user's
+		for _, target := range targets {
+			for _, addr := range sockets[target] {
+				out[addr] = describe(p)
+			}
 		}
 	}
 	return out
 }
 
-// parseListener reads a line of /proc/net/tcp; state 0A is LISTEN.
-func parseListener(line string) (at netip.AddrPort, inode string, ok bool) {
-	f := strings.Fields(line)
-	if len(f) < 10 || f[3] != "0A" {
-		return at, "", false
+// listeners yields the address and inode of each listening TCP socket.
+func listeners(proc procfs.FS) iter.Seq2[netip.AddrPort, uint64] {
+	const listening = 0x0A // TCP_LISTEN
+	return func(yield func(netip.AddrPort, uint64) bool) {
+		v4, _ := proc.NetTCP()  //nolint:staticcheck // its successor needs another library
+		v6, _ := proc.NetTCP6() //nolint:staticcheck // likewise; the file is missing without IPv6
+		for _, socket := range append(v4, v6...) {
+			ip, _ := netip.AddrFromSlice(socket.LocalAddr)
+			if socket.St == listening && !yield(netip.AddrPortFrom(ip.Unmap(), uint16(socket.LocalPort)), socket.Inode) {
+				return
+			}
+		}
 	}
-	host, port, _ := strings.Cut(f[1], ":")
-	raw, err := hex.DecodeString(host)
-	if err != nil || len(raw)%4 != 0 {
-		return at, "", false
-	}
-	// Each 32-bit word is in host byte order.
-	for i := 0; i < len(raw); i += 4 {
-		binary.BigEndian.PutUint32(raw[i:], binary.NativeEndian.Uint32(raw[i:]))
-	}
-	addr, isAddr := netip.AddrFromSlice(raw)
-	n, err := strconv.ParseUint(port, 16, 16)
-	return netip.AddrPortFrom(addr.Unmap(), uint16(n)), f[9], isAddr && err == nil
 }
 
-// processOf returns the process for a path /proc/<pid>/fd/<n>.
-func processOf(fd string) Process {
-	dir := filepath.Dir(filepath.Dir(fd))
-	pid, err := strconv.Atoi(filepath.Base(dir))
-	if err != nil {
-		return Process{}
-	}
-	p := Process{PID: pid, Name: "a process"}
-	if name, err := os.ReadFile(filepath.Join(dir, "comm")); err == nil {
-		p.Name = strings.TrimSpace(string(name))
-	}
-	if cwd, err := os.Readlink(filepath.Join(dir, "cwd")); err == nil {
-		p.Dir = cwd
-	}
-	return p
+func describe(p procfs.Proc) Process {
+	name, _ := p.Comm() // both are empty if it has just exited
+	dir, _ := p.Cwd()
+	return Process{PID: p.PID, Name: cmp.Or(name, "a process"), Dir: dir}
 }

@@ -1,12 +1,15 @@
 package netport
 
 import (
+	"maps"
 	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/prometheus/procfs"
 
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
@@ -51,30 +54,19 @@ func TestOwner(t *testing.T) {
 	}
 }
 
-func TestListening(t *testing.T) {
-	cases := map[string]struct {
-		line string
-		at   string
-		ok   bool
-	}{
-		"a listener": {
-			"   0: 0B00007F:18EB 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4711 1", "127.0.0.11:6379", true,
-		},
-		"an IPv4 address in IPv6": {
-			"   1: 0000000000000000FFFF00000B00007F:18EB 00000000000000000000000000000000:0000 0A 00000000:00000000 00:00000000 00000000 0 0 4711 1",
-			"127.0.0.11:6379", true,
-		},
-		"a connection": {"   0: 0B00007F:18EB 0C00007F:9999 01 00000000:00000000 00:00000000 00000000 0 0 4711 1", "", false},
-		"the heading":  {"  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode", "", false},
-		"cut off":      {"   0: 0B0000", "", false},
+func TestListeners(t *testing.T) {
+	const heading, rest = "sl local_address rem_address st\n", " 00000000:00000000 00:00000000 00000000 0 0 "
+	root := t.TempDir()
+	errtest.Must(t, os.Mkdir(filepath.Join(root, "net"), 0o700))
+	for name, table := range map[string]string{
+		"tcp":  "0: 0B00007F:18EB 00000000:0000 0A" + rest + "4711\n1: 0B00007F:18EC 0C00007F:9999 01" + rest + "4712\n",
+		"tcp6": "0: 0000000000000000FFFF00000C00007F:18EB 00000000000000000000000000000000:0000 0A" + rest + "4713\n",
+	} {
+		errtest.Must(t, os.WriteFile(filepath.Join(root, "net", name), []byte(heading+table), 0o600))
 	}
-	for name, c := range cases {
-		t.Run(name, func(t *testing.T) {
-			at, inode, ok := parseListener(c.line)
-			if ok != c.ok || ok && (at.String() != c.at || inode != "4711") {
-				t.Errorf("read %v %q %v, want %s %v", at, inode, ok, c.at, c.ok)
-			}
-		})
+	want := map[netip.AddrPort]uint64{netip.MustParseAddrPort("127.0.0.11:6379"): 4711, netip.MustParseAddrPort("127.0.0.12:6379"): 4713}
+	if got := maps.Collect(listeners(errtest.Value(procfs.NewFS(root)))); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"strconv"
 	"strings"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -37,7 +37,7 @@ func identify(pid int) (identity, error) {
 	if err != nil {
 		return identity{}, err
 	}
-	return identity{PID: pid, Start: stat.start, Boot: boot}, nil
+	return identity{PID: pid, Start: stat.Starttime, Boot: boot}, nil
 }
 
 func bootID() (string, error) {
@@ -48,44 +48,18 @@ func bootID() (string, error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-// procStat holds selected fields of proc_pid_stat(5).
-type procStat struct {
-	session int
-	start   uint64
-}
-
-func readStat(pid int) (procStat, error) {
-	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
+func readStat(pid int) (stat procfs.ProcStat, _ error) {
+	p, err := procfs.NewProc(pid)
+	if err == nil {
+		stat, err = p.Stat()
+	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ESRCH):
-		return procStat{}, errGone
+		return stat, errGone
 	case err != nil:
-		return procStat{}, fmt.Errorf("read the state of pid %d: %w", pid, err)
+		return stat, fmt.Errorf("read the state of pid %d: %w", pid, err)
 	}
-	return parseStat(string(b))
-}
-
-// parseStat counts fields from the last parenthesis, since the command name may contain spaces and
-// parentheses.
-func parseStat(text string) (procStat, error) {
-	end := strings.LastIndexByte(text, ')')
-	if end < 0 {
-		return procStat{}, fmt.Errorf("process state %q has no command name", text)
-	}
-	fields := strings.Fields(text[end+1:])
-	const session, start = 6 - 3, 22 - 3 // fields[0] is field 3
-	if len(fields) <= start {
-		return procStat{}, fmt.Errorf("process state %q is too short", text)
-	}
-	sid, err := strconv.Atoi(fields[session])
-	if err != nil {
-		return procStat{}, fmt.Errorf("session in process state %q: %w", text, err)
-	}
-	ticks, err := strconv.ParseUint(fields[start], 10, 64)
-	if err != nil {
-		return procStat{}, fmt.Errorf("start time in process state %q: %w", text, err)
-	}
-	return procStat{session: sid, start: ticks}, nil
+	return stat, nil
 }
 
 // exitStatus describes how a process exited.

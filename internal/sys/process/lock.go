@@ -6,9 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
-	"strings"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -72,23 +73,22 @@ func findHolders(path string) (lockHolders, error) {
 	if err != nil {
 		return lockHolders{}, fmt.Errorf("stat the unit's lock: %w", err)
 	}
-	procs, err := os.ReadDir("/proc")
+	procs, err := procfs.AllProcs()
 	if err != nil {
 		return lockHolders{}, fmt.Errorf("find the holder of %s: %w", path, err)
 	}
 	var h lockHolders
 	for _, p := range procs {
-		pid, err := strconv.Atoi(p.Name())
-		if err != nil || !inheritedLock(pid, lock) {
+		if !inheritedLock(p.PID, lock) {
 			continue
 		}
-		stat, err := readStat(pid)
+		stat, err := p.Stat()
 		switch {
 		case err != nil: // the process exited
-		case stat.session == pid:
-			h.leader = pid
+		case stat.Session == p.PID:
+			h.leader = p.PID
 		default:
-			h.others = append(h.others, pid)
+			h.others = append(h.others, p.PID)
 		}
 	}
 	return h, nil
@@ -97,33 +97,24 @@ func findHolders(path string) (lockHolders, error) {
 // inheritedLock reports whether pid has file open without close-on-exec. Other users' processes are
 // unreadable, but cannot be ours.
 func inheritedLock(pid int, file fs.FileInfo) bool {
-	dir := filepath.Join("/proc", strconv.Itoa(pid))
-	fds, err := os.ReadDir(filepath.Join(dir, "fd"))
+	dir := filepath.Join("/proc", strconv.Itoa(pid), "fd")
+	fds, _ := os.ReadDir(dir)
+	return slices.ContainsFunc(fds, func(fd fs.DirEntry) bool {
+		open, err := os.Stat(filepath.Join(dir, fd.Name()))
+		return err == nil && os.SameFile(open, file) && survivesExec(pid, fd.Name())
+	})
+}
+
+// survivesExec reports whether a process has a descriptor open without close-on-exec.
+func survivesExec(pid int, fd string) bool {
+	p, err := procfs.NewProc(pid)
 	if err != nil {
 		return false
 	}
-	for _, fd := range fds {
-		open, err := os.Stat(filepath.Join(dir, "fd", fd.Name()))
-		if err != nil || !os.SameFile(open, file) {
-			continue
-		}
-		info, err := os.ReadFile(filepath.Join(dir, "fdinfo", fd.Name())) //nolint:gosec // a path in /proc
-		if err == nil && !closesOnExec(string(info)) {
-			return true
-		}
+	info, err := p.FDInfo(fd)
+	if err != nil {
+		return false
 	}
-	return false
-}
-
-// closesOnExec reads the flags line of /proc/<pid>/fdinfo/<fd> (proc_pid_fdinfo(5)).
-func closesOnExec(info string) bool {
-	for line := range strings.Lines(info) {
-		text, ok := strings.CutPrefix(line, "flags:")
-		if !ok {
-			continue
-		}
-		flags, err := strconv.ParseUint(strings.TrimSpace(text), 8, 64)
-		return err == nil && flags&unix.O_CLOEXEC != 0
-	}
-	return false
+	flags, _ := strconv.ParseUint(info.Flags, 8, 64) // 0 if the kernel shows none
+	return flags&unix.O_CLOEXEC == 0
 }

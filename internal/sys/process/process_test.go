@@ -284,29 +284,6 @@ func TestClosed(t *testing.T) {
 	}
 }
 
-func TestParseStat(t *testing.T) {
-	t.Parallel()
-	const rest = " S 1 77 77 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 123456 1000 200"
-	for _, c := range []struct {
-		name, text string
-		want       procStat
-		bad        bool
-	}{
-		{name: "plain", text: "77 (redis-server)" + rest, want: procStat{session: 77, start: 123456}},
-		{name: "blanks and brackets in the name", text: "77 (a) b (c)" + rest, want: procStat{session: 77, start: 123456}},
-		{name: "no name", text: "77", bad: true},
-		{name: "too short", text: "77 (x) S 1 77 77", bad: true},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			got, err := parseStat(c.text)
-			if got != c.want || (err != nil) != c.bad {
-				t.Errorf("parseStat: %+v, %v", got, err)
-			}
-		})
-	}
-}
-
 // TestNotice checks that STOPPING=1 is reported while the process still runs, also by a later
 // supervisor, and that other notifications are ignored.
 func TestNotice(t *testing.T) {
