@@ -37,12 +37,10 @@ func (a *agent) reviewGoal(ctx context.Context, o watch.GoalUpdate) {
 	goal := o.Goal.Record
 	verdict, reason := state.CheckGoal(a.cfg.Node, a.node, o.Control.Record, goal)
 	if verdict == state.Take && a.losesSite(goal) {
-		verdict, reason = state.Refuse, "the goal lacks a group's site settings because the leading coordinator runs an older release; "+
-			"upgrade it; nothing was changed on this node"
+		verdict, reason = state.Refuse, "the goal lacks a group's site settings; nothing was changed on this node"
 	}
 	if verdict == state.Take && a.losesTLS(goal) {
-		verdict, reason = state.Refuse, "the goal lacks a group's TLS settings because the leading coordinator runs an older release; "+
-			"upgrade it; nothing was changed on this node"
+		verdict, reason = state.Refuse, "the goal lacks a group's TLS settings; nothing was changed on this node"
 	}
 	if verdict == state.Take && a.skipsTLS(goal) {
 		verdict, reason = state.Refuse, "the goal has a group's TLS settings from before they were rolled back, as after a Consul "+

@@ -39,7 +39,7 @@ func TestForgetRoles(t *testing.T) {
 }
 
 // TestAGoalThatAnOlderAgentKept checks that an upgraded agent accepts the goal in Consul even if
-// its epoch is unchanged. Version 0.1.0 stores goals without the fields it does not know, here
+// its epoch is unchanged. An agent stores goals without the fields it does not know, here
 // Removed and Settings.
 func TestAGoalThatAnOlderAgentKept(t *testing.T) {
 	store, err := state.Open(t.TempDir())

@@ -14,8 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
-// ClosurePhase returns the phase of a server's cutover. The stored one applies if the goal has none, as under an older
-// coordinator.
+// ClosurePhase returns the phase of a server's cutover. The stored one applies if the goal has none.
 func ClosurePhase(g fleet.InstanceGoal, m converge.Memory) fleet.CutoverPhase {
 	return cmp.Or(g.Cutover.Phase, m.Closure)
 }

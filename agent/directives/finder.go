@@ -95,7 +95,7 @@ func (re remote) find(ctx context.Context, name string) (engine.Engine, error) {
 		}
 		answer, err := query(request{Engine: name, Modules: modules, Payload: encrypted})
 		if err == nil && answer.Reads == nil {
-			err = fmt.Errorf("the agent at %s is too old to check them", re.address)
+			err = fmt.Errorf("the agent at %s did not check them", re.address)
 		}
 		return err == nil && *answer.Reads, err
 	}
@@ -123,9 +123,6 @@ func (re remote) post(ctx context.Context, limit time.Duration, r request) (answ
 		return answer, err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	if resp.StatusCode == http.StatusNotFound {
-		return answer, errors.New("the agent is too old for that; upgrade redfleet there")
-	}
 	if resp.StatusCode != http.StatusOK {
 		reason, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
 		return answer, fmt.Errorf("%s: %s", resp.Status, bytes.TrimSpace(reason))

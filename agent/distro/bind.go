@@ -48,14 +48,10 @@ func (s Surveyor) keepBind(u *fleet.Unmanaged, live string, open bool) {
 			kept, hasOwn = slices.Insert(kept, 0, fleet.OwnAddress), true // first: Redis 6.2 connects from the first
 		case wildcard && strings.Contains(a, ":") == strings.Contains(own, ":"):
 			kept, hasOwn = slices.Insert(kept, 0, a), true
-			u.Warned = append(u.Warned, fleet.NarrowedByOlder)
 		case err != nil && !wildcard:
 			u.Refused = append(u.Refused, fmt.Sprintf("its bind has the name %s, which cannot be resolved; replace it with its address", a))
 		default: // optional, so that the instance still starts on a host that has lost the address
 			kept = append(kept, "-"+a)
-			if !wildcard && !slices.Contains(nodes, a) && !slices.Contains(u.Refused, fleet.NeedsUnitAdoption) {
-				u.Refused = append(u.Refused, fleet.NeedsUnitAdoption)
-			}
 		}
 	}
 	if !hasOwn && open {

@@ -11,12 +11,12 @@ import (
 func TestKeepBind(t *testing.T) {
 	for name, c := range map[string]struct {
 		live, node, want, refused string
-		open, olderRefuses        bool
+		open                      bool
 	}{
 		"as the node":                {live: "127.0.0.1 192.0.2.1", node: "192.0.2.1 127.0.0.1"},
 		"as the node, but open":      {live: "192.0.2.1", open: true, want: "address"},
 		"another spelling":           {live: "::ffff:192.0.2.1"},
-		"local clients":              {live: "127.0.0.1 192.0.2.1", want: "address -127.0.0.1", olderRefuses: true},
+		"local clients":              {live: "127.0.0.1 192.0.2.1", want: "address -127.0.0.1"},
 		"every address":              {live: "* ::*", want: "* -::*"},
 		"the default of Redis 6.2":   {live: "", want: "* -::*"},
 		"fewer than the node":        {live: "192.0.2.1", node: "0.0.0.0", want: "address"},
@@ -27,9 +27,8 @@ func TestKeepBind(t *testing.T) {
 	} {
 		var u fleet.Unmanaged
 		Surveyor{Host: "192.0.2.1", Bind: strings.Fields(c.node)}.keepBind(&u, c.live, c.open)
-		refused := strings.Join(append(u.Refusals(), u.Warnings()...), "; ")
-		if u.Bind != c.want || !strings.Contains(refused, c.refused) || (refused == "") != (c.refused == "") ||
-			slices.Contains(u.Refused, fleet.NeedsUnitAdoption) != c.olderRefuses {
+		refused := strings.Join(append(u.Refused, u.Warned...), "; ")
+		if u.Bind != c.want || !strings.Contains(refused, c.refused) || (refused == "") != (c.refused == "") {
 			t.Errorf("%s: bind %q, refused %q", name, u.Bind, u.Refused)
 		}
 	}

@@ -59,7 +59,7 @@ func TestClusterInstanceWithAHostName(t *testing.T) {
 		if !strings.Contains(got, refusal) || refusal == "" && (got != "" || u.Redis.Cluster.Hostname != "kv-1.example.com") {
 			t.Errorf("the agent announces %q: %+v is refused with %q", agent, u.Redis.Cluster, got)
 		}
-		if len(u.Refused) != 1 || len(u.Warned) > 0 { // older coordinators would drop the name
+		if len(u.Refused) != 1 || len(u.Warned) > 0 { // a coordinator of 0.6.0 would drop the name
 			t.Errorf("the agent announces %q: %q, %q", agent, u.Refused, u.Warned)
 		}
 	}

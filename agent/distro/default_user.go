@@ -73,7 +73,7 @@ func (s settings) disabled() (rules []string) {
 }
 
 // addRestrictions adds a server's disabled commands to the rules of its users. If default is restricted in either way,
-// it is listed as a user, for which older releases refuse the adoption.
+// it is listed as a user.
 func addRestrictions(u *fleet.Unmanaged, admin redis.ListedUser, set settings) {
 	disabled := set.disabled()
 	if u.Kind == fleet.KindSentinel {

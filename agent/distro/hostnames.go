@@ -22,7 +22,7 @@ func (s Surveyor) useAnnounced(u *fleet.Unmanaged, local localAddresses, directi
 			"restart redfleet-agent", host, directive, s.Host)
 	case host == s.Hostname || s.Hostname == "" && local.resolvesTo(host, s.Host):
 		u.Addr.Host = host
-		u.Refused = append(u.Refused, fleet.NeedsHostnameAdoption)
+		u.Refused = append(u.Refused, fleet.NeedsHostnameAdoption) // not a refusal: it tells the coordinator of the name
 	case s.Hostname == "":
 		refuse("it announces the host name %s (%s), which does not resolve to %s on its node: correct the node's /etc/hosts, or set "+
 			"announce_hostname = %[1]q in its agent.toml and restart redfleet-agent", host, directive, s.Host)

@@ -20,9 +20,7 @@ func reportLimits(ctx context.Context, u *fleet.Unmanaged, limits []string) {
 			"the agent tries again within 30 s", err))
 		return
 	}
-	if u.DroppedLimits = droppedLimits(limits, kept); len(u.DroppedLimits[""]) > 0 {
-		u.Refused = append(u.Refused, fleet.NeedsUnitAdoption)
-	}
+	u.DroppedLimits = droppedLimits(limits, kept)
 }
 
 // droppedLimits returns, for each group in kept, the limits that it lacks. The values need not be equal.

@@ -105,8 +105,6 @@ func fetchFrom(ctx context.Context, via redis.Dialer, agent fleet.Report, path s
 	case http.StatusOK:
 	case http.StatusBadRequest:
 		return errors.New("the agent has https = true, but no certificate, because no group on its node uses TLS")
-	case http.StatusNotFound:
-		return fmt.Errorf("the agent at %s responded with status 404; it may need an upgrade of redfleet", to.Host)
 	case http.StatusForbidden:
 		return fmt.Errorf("the agent at %s has no connection to this server with the group's password", to.Host)
 	default:

@@ -32,9 +32,6 @@ type clockFact struct {
 const (
 	clockWarn = time.Second
 	clockFail = 30 * time.Second
-	// dateResolution is the resolution of the HTTP Date header, the fallback for agents that
-	// predate ClockPath.
-	dateResolution = time.Second
 	// reportEvery is the maximum age of a live agent's report: the 90 s interval plus a margin for
 	// Consul.
 	reportEvery = 100 * time.Second
@@ -109,16 +106,12 @@ func (in *Input) measureClock(ctx context.Context, client *http.Client, at strin
 	if err != nil {
 		return clockFact{}, err
 	}
-	half := took / 2
-	if theirs, err := time.Parse(time.RFC3339Nano, strings.TrimSpace(string(body))); err == nil && resp.StatusCode == http.StatusOK {
-		return clockFact{ahead: theirs.Sub(began.Add(half)), bound: half + time.Millisecond}, nil
-	}
-	theirs, err := http.ParseTime(resp.Header.Get("Date"))
-	if err != nil {
+	theirs, err := time.Parse(time.RFC3339Nano, strings.TrimSpace(string(body)))
+	if err != nil || resp.StatusCode != http.StatusOK {
 		return clockFact{}, fmt.Errorf("%s did not report its time: it is not a redfleet agent", at)
 	}
-	// Date is truncated to seconds, so assume the middle of that second.
-	return clockFact{ahead: theirs.Add(dateResolution / 2).Sub(began.Add(half)), bound: half + dateResolution/2}, nil
+	half := took / 2
+	return clockFact{ahead: theirs.Sub(began.Add(half)), bound: half + time.Millisecond}, nil
 }
 
 func checkClocks(in *Input, facts []clockFact) Finding {
@@ -161,7 +154,7 @@ func (f clockFact) String() string {
 		word = "behind"
 	}
 	resolution := time.Millisecond
-	if f.bound > dateResolution/2 {
+	if f.bound > time.Second/2 {
 		resolution = 100 * time.Millisecond
 	}
 	return fmt.Sprintf("%s is %v %s (± %v)", f.node, f.ahead.Abs().Round(resolution), word, f.bound.Round(time.Millisecond))

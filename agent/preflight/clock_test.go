@@ -15,11 +15,10 @@ import (
 )
 
 // skewedAgent is a fake peer agent with a skewed clock. Real agents on one kernel share a clock.
-func skewedAgent(ahead time.Duration, old bool) http.HandlerFunc {
+func skewedAgent(ahead time.Duration) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		now := time.Now().Add(ahead).UTC()
-		w.Header().Set("Date", now.Format(http.TimeFormat))
-		if old || r.URL.Path != ClockPath {
+		if r.URL.Path != ClockPath {
 			http.NotFound(w, r)
 			return
 		}
@@ -30,21 +29,16 @@ func skewedAgent(ahead time.Duration, old bool) http.HandlerFunc {
 func TestClock(t *testing.T) {
 	for name, c := range map[string]struct {
 		ahead time.Duration
-		old   bool
 		want  Status
 		seen  string
 	}{
-		"together":               {0, false, OK, "n2 is "},
-		"a little":               {800 * time.Millisecond, false, OK, "800ms ahead"},
-		"behind":                 {-10 * time.Second, false, Warning, "behind"},
-		"far ahead":              {90 * time.Minute, false, Error, "1h"},
-		"an old agent":           {0, true, OK, "n2 is "},
-		"an old agent, ahead":    {5 * time.Second, true, Warning, "ahead"},
-		"an old one, a little":   {800 * time.Millisecond, true, OK, "n2 is "}, // within the Date header's resolution
-		"an old one, far behind": {-time.Minute, true, Error, "behind"},
+		"together":  {0, OK, "n2 is "},
+		"a little":  {800 * time.Millisecond, OK, "800ms ahead"},
+		"behind":    {-10 * time.Second, Warning, "behind"},
+		"far ahead": {90 * time.Minute, Error, "1h"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			in, client := &Input{}, &http.Client{Transport: devconsultest.Direct{Handler: skewedAgent(c.ahead, c.old)}}
+			in, client := &Input{}, &http.Client{Transport: devconsultest.Direct{Handler: skewedAgent(c.ahead)}}
 			if f := checkClocks(in, []clockFact{in.clockOf(t.Context(), client, "n2", "n2:6481")}); f.Status != c.want || !strings.Contains(f.Found, c.seen) {
 				t.Errorf("%s: %+v; want %s with %q", name, f, c.want, c.seen)
 			}
@@ -54,7 +48,7 @@ func TestClock(t *testing.T) {
 
 // TestClockOfAPeer checks that a peer is queried on the port of the local agent.
 func TestClockOfAPeer(t *testing.T) {
-	s := httptest.NewServer(skewedAgent(90*time.Minute, false))
+	s := httptest.NewServer(skewedAgent(90 * time.Minute))
 	defer s.Close()
 	in := &Input{Config: config(), Plan: peers(Peer{Node: "n2", Host: "127.0.0.1", Ports: []int{6379}}), timeout: waittest.Limit}
 	in.Config.HTTP = s.Listener.Addr().String()

@@ -56,8 +56,7 @@ type groupSecret struct {
 }
 
 var (
-	errStripped = errors.New("the secret in Consul has lost its certificates or users, probably because a coordinator of an older " +
-		"release wrote it; upgrade redfleet on all coordinators")
+	errStripped = errors.New("the secret in Consul has lost its certificates or users")
 	errNotNewer = errors.New("the secret in Consul is no more complete than the local copy")
 )
 

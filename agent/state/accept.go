@@ -40,8 +40,7 @@ func CheckGoal(node string, n Node, control fleet.Control, g fleet.Goal) (Verdic
 		return Refuse, fmt.Sprintf("goal %d is older than goal %d, which this node follows: Consul was restored from an older snapshot; "+
 			"nothing was changed on this node", g.Epoch, n.Epoch)
 	case slices.ContainsFunc(g.Instances, func(i fleet.InstanceGoal) bool { return i.Topology == fleet.Cluster && i.Cluster == nil && !i.Removed }):
-		return Refuse, "the goal lacks a cluster's layout because the leading coordinator runs an older release; upgrade it; nothing " +
-			"was changed on this node"
+		return Refuse, "the goal lacks a cluster's layout; nothing was changed on this node"
 	}
 	return Take, ""
 }

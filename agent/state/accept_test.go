@@ -33,7 +33,7 @@ func TestEvaluate(t *testing.T) {
 		{"behind this node", func(n *state.Node, _ *fleet.Control, _ *fleet.Goal) { n.Epoch = 6 }, state.Refuse, "older than goal 6"},
 		{"a cluster without its layout", func(_ *state.Node, _ *fleet.Control, g *fleet.Goal) {
 			g.Instances = []fleet.InstanceGoal{{Topology: fleet.Cluster}}
-		}, state.Refuse, "runs an older release"},
+		}, state.Refuse, "lacks a cluster's layout"},
 		{"that, and behind this node", func(n *state.Node, _ *fleet.Control, g *fleet.Goal) {
 			n.Epoch, g.Instances = 6, []fleet.InstanceGoal{{Topology: fleet.Cluster}}
 		}, state.Refuse, "older than goal 6"},

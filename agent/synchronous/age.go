@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
-// storedFile is the content of recordFile. Agents up to 0.5.0 ignore Age.
+// storedFile is the content of recordFile.
 type storedFile struct {
 	insync.Record
 	Age insync.Age `json:"age,omitempty"`

@@ -9,8 +9,7 @@ import (
 )
 
 // hashedPrefix marks a Password that stands for the hashes of an adopted ACL user's passwords. In this form they are
-// encrypted, rotated and recovered like any password. No valid password has a space, so version 0.2.0 refuses such a
-// secret and leaves the instances unchanged, instead of setting the text as the user's password.
+// encrypted, rotated and recovered like any password. No valid password has a space, so none is mistaken for it.
 const hashedPrefix = "redfleet hashed:"
 
 // MaxHashes is how many hashes fit in a Password.

@@ -20,8 +20,8 @@ func TestHashed(t *testing.T) {
 		if slices.Sort(hashes); err != nil || !p.IsHashed() || !slices.Equal(p.Hashes(), hashes) || len(p.Split()) != n {
 			t.Errorf("with %d hashes: %q, %v", n, p.Hashes(), err)
 		}
-		if _, err := NewPassword(p.Reveal()); err == nil { // the check that 0.2.0 applies after decrypting
-			t.Errorf("version 0.2.0 would use %d hashes as a password", n)
+		if _, err := NewPassword(p.Reveal()); err == nil {
+			t.Errorf("%d hashes are a valid password", n)
 		}
 		hashes = append(hashes, Hash(strconv.Itoa(n)))
 	}
