@@ -51,14 +51,6 @@ func (s *Supervisor) Foreign(ctx context.Context, unit string) (Foreign, error) 
 	}, nil
 }
 
-// giveWayVersion marks a drop-in with the stop hook, which 0.4.0 and earlier did not write.
-const giveWayVersion = "# Version 2\n"
-
-func hasCurrentDropIn(unit string) bool {
-	text, _ := os.ReadFile(giveWayPath(unit)) // an unreadable one is written again
-	return bytes.Contains(text, []byte(giveWayVersion))
-}
-
 // giveWayPath returns the takeover drop-in's path. It sorts late to override operator drop-ins.
 func giveWayPath(unit string) string {
 	return filepath.Join(unitDir, unit+".d", "90-redfleet-adopted.conf")

@@ -48,10 +48,6 @@ type RedisData struct {
 	Cluster *fleet.ClusterGoal
 }
 
-// LoadRDB returns false. It remains for template overrides copied from version 0.1.0; the agent
-// sets appendonly itself.
-func (d RedisData) LoadRDB() bool { return false }
-
 // LazyFreeing returns the directives that free memory in the background.
 func (RedisData) LazyFreeing() []string {
 	return []string{"lazyfree-lazy-eviction", "lazyfree-lazy-expire", "lazyfree-lazy-server-del", "lazyfree-lazy-user-del",

@@ -16,21 +16,6 @@ import (
 // driftInterval is the interval between drift checks while no setting differs.
 const driftInterval = 5 * time.Second
 
-// sameHosts reports whether two address settings are equal after normalization, which older
-// releases did not apply.
-func sameHosts(name, got, want string) bool {
-	if name != "bind" && name != "replica-announce-ip" {
-		return false
-	}
-	return slices.EqualFunc(strings.Fields(got), strings.Fields(want), func(a, b string) bool { return fleet.Host(a) == fleet.Host(b) })
-}
-
-// olderBacklog reports whether a setting is the 64 MB backlog that older releases set regardless of
-// maxmemory. It is kept until the group's settings change.
-func olderBacklog(name, got string) bool {
-	return name == "repl-backlog-size" && got == strconv.Itoa(64<<20)
-}
-
 // deferredRewrite reports whether a restore or import has raised the default size for AOF rewrites. It uses one byte
 // more than a multiple of 1 MiB (keycopy.Side.DeferRewrites).
 func deferredRewrite(name, got, want string) bool {
