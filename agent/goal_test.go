@@ -63,8 +63,8 @@ func TestAGoalThatAnOlderAgentKept(t *testing.T) {
 	control, err := records.Encode(fleet.Control{Format: fleet.Format, FleetID: "f", Committed: 7})
 	errtest.Must(t, err)
 	var o watch.GoalUpdate
-	o.Goal = watch.DecodeGoal[fleet.Goal](consul.Entry{Key: "redfleet/f/goal/n1", Value: inConsul})
-	o.Control = watch.DecodeGoal[fleet.Control](consul.Entry{Key: "redfleet/f/control", Value: control})
+	o.Goal = watch.Decode[fleet.Goal](consul.Entry{Key: "redfleet/f/goal/n1", Value: inConsul})
+	o.Control = watch.Decode[fleet.Control](consul.Entry{Key: "redfleet/f/control", Value: control})
 	a.reviewGoal(t.Context(), o)
 	onDisk, _, err := store.Goal()
 	if err != nil || a.problem != (message{}) {

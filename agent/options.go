@@ -31,7 +31,6 @@ import (
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/blocked"
 	"github.com/redfleet/redfleet/agent/endpoints"
-	"github.com/redfleet/redfleet/agent/engines"
 	"github.com/redfleet/redfleet/agent/positions"
 	"github.com/redfleet/redfleet/agent/publish"
 	"github.com/redfleet/redfleet/agent/secrets"
@@ -83,9 +82,6 @@ const (
 	LabelSecret effect.Label = secrets.LabelSave
 	LabelMemory effect.Label = "agent: keep what was seen of an instance"
 )
-
-// LabelFetch labels an engine download, which occurs only if the spec requests it.
-const LabelFetch effect.Label = engines.LabelFetch
 
 // LabelKill labels the kill of a replaced master that is still blocked.
 const LabelKill effect.Label = blocked.LabelKill

@@ -65,9 +65,6 @@ func lastValue(f *redisconf.File, directive string) string {
 	return lines[len(lines)-1][0]
 }
 
-// SameData is SameFiles for the default names.
-func SameData(conf, dir string) error { return SameFiles(conf, dir, rdb.DefaultNames()) }
-
 // SameFiles returns an error if conf names other data files than these. It accepts a symlink to dir, or an unused directory.
 func SameFiles(conf, dir string, names rdb.Names) error {
 	f, err := readOrigin(conf)

@@ -30,7 +30,7 @@ func addresses(host string, bind []string) []string {
 
 // keepBind records the addresses on which an instance listens, so that it keeps them after its move. live is its effective
 // bind value. An instance with a password that listens just where the node's instances do follows the node's setting.
-func (s Surveyor) keepBind(u *fleet.Unmanaged, live string, open bool) {
+func (s surveyor) keepBind(u *fleet.Unmanaged, live string, open bool) {
 	listens, nodes := addresses("*", strings.Fields(live)), addresses(s.Host, s.Bind)
 	if !open && slices.Equal(slices.Sorted(slices.Values(listens)), slices.Sorted(slices.Values(nodes))) {
 		return

@@ -26,7 +26,7 @@ func TestKeepBind(t *testing.T) {
 		"an unresolved name":         {live: "192.0.2.1 gone.example", want: "address", refused: "gone.example"},
 	} {
 		var u fleet.Unmanaged
-		Surveyor{Host: "192.0.2.1", Bind: strings.Fields(c.node)}.keepBind(&u, c.live, c.open)
+		surveyor{Host: "192.0.2.1", Bind: strings.Fields(c.node)}.keepBind(&u, c.live, c.open)
 		refused := strings.Join(append(u.Refused, u.Warned...), "; ")
 		if u.Bind != c.want || !strings.Contains(refused, c.refused) || (refused == "") != (c.refused == "") {
 			t.Errorf("%s: bind %q, refused %q", name, u.Bind, u.Refused)

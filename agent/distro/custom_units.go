@@ -29,7 +29,7 @@ func engineAndKind(u systemd.Unit) (unmanaged fleet.Unmanaged, ok bool) {
 	if len(u.Argv) > 0 && isEngine(u.Argv[0]) {
 		name, ok = path.Base(u.Argv[0]), true
 	}
-	packaged := slices.ContainsFunc(Patterns(), func(pattern string) bool {
+	packaged := slices.ContainsFunc(packagedPatterns(), func(pattern string) bool {
 		match, _ := path.Match(pattern, u.Name)
 		return match
 	})

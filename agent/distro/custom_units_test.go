@@ -78,7 +78,7 @@ func TestReportedIsBounded(t *testing.T) {
 	}
 	found = append(found, sentinel)
 	for port, goal := range map[int]*fleet.Goal{7000: nil, 7030: &goal} {
-		got := Reported(found, goal)
+		got := reportable(found, goal)
 		b, err := json.Marshal(got)
 		if err != nil || len(b) > 16<<10 {
 			t.Errorf("%d bytes, %v", len(b), err)
@@ -144,7 +144,7 @@ func TestSurveyOfOwnUnits(t *testing.T) {
 				units = append(units, twin)
 			}
 			none := func(context.Context, string) (map[string]string, error) { return nil, nil }
-			found, err := Surveyor{Host: "127.0.0.1", DataDir: t.TempDir(), Defaults: none, Seeds: none, Digest: func(secret.Password) string { return "" },
+			found, err := surveyor{Host: "127.0.0.1", DataDir: t.TempDir(), Defaults: none, Seeds: none, Digest: func(secret.Password) string { return "" },
 				Network: redis.Network{Timeout: waittest.Limit},
 				Units:   func(context.Context, ...string) ([]systemd.Unit, error) { return units, nil },
 				Validate: func(_ context.Context, _ string, _ fleet.Directives) (engine.Verdict, error) {

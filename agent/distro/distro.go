@@ -46,9 +46,9 @@ type Finding struct {
 	clients string
 }
 
-// Patterns returns globs for the distribution's units, including instances of Debian's templates
+// packagedPatterns returns globs for the distribution's units, including instances of Debian's templates
 // such as redis-server@second.service.
-func Patterns() []string {
+func packagedPatterns() []string {
 	var out []string
 	for _, engine := range []string{"redis", "valkey"} {
 		for _, what := range []string{"-sentinel", "-server"} { // the sentinel is a client of the server
@@ -74,7 +74,7 @@ func Survey(ctx context.Context) ([]Finding, error) {
 // count as a client of its example master.
 func forEachFinding(ctx context.Context, do func(Finding) error) error {
 	var unused []string
-	for _, pattern := range Patterns() {
+	for _, pattern := range packagedPatterns() {
 		units, err := systemd.Units(ctx, pattern)
 		if err != nil {
 			return err

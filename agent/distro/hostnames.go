@@ -9,7 +9,7 @@ import (
 
 // useAnnounced gives u the host that it announces with a directive, or refuses it if that is not the node. A node
 // without announce_hostname accepts any name that resolves to its address, which the adopted group then keeps.
-func (s Surveyor) useAnnounced(u *fleet.Unmanaged, local localAddresses, directive, announced string) {
+func (s surveyor) useAnnounced(u *fleet.Unmanaged, local localAddresses, directive, announced string) {
 	host := fleet.Host(announced)
 	_, notAddress := netip.ParseAddr(host)
 	refuse := func(format string, args ...any) {

@@ -28,7 +28,7 @@ func TestAnnouncedHost(t *testing.T) {
 		{"", "unknown.example", address, "does not resolve to " + address},
 	} {
 		u := fleet.Unmanaged{Addr: fleet.Addr{Host: address}}
-		Surveyor{Host: address, Hostname: tc.configured}.useAnnounced(&u, dns, "replica-announce-ip", tc.announced)
+		surveyor{Host: address, Hostname: tc.configured}.useAnnounced(&u, dns, "replica-announce-ip", tc.announced)
 		got := strings.Join(u.Refusals(), "; ")
 		if u.Addr.Host != tc.host || !strings.Contains(got, tc.advice) || tc.advice == "" && got != "" {
 			t.Errorf("%q: host %s, refused for %q", tc, u.Addr.Host, got)

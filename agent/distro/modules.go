@@ -11,7 +11,7 @@ import (
 
 // modules returns the modules in a server's configuration as a spec lists them, and why any of them would not load after
 // the move.
-func (s Surveyor) modules(set settings) (modules, refused []string) {
+func (s surveyor) modules(set settings) (modules, refused []string) {
 	for _, d := range set.lines {
 		if d.Name != fleet.LoadModule || len(d.Args) == 0 {
 			continue

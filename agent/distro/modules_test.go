@@ -20,7 +20,7 @@ func TestModulesAfterTheMove(t *testing.T) {
 		elsewhere + "/other.so":           "put other.so in " + installed,
 		installed + "/bloom.so FILE /etc": "cannot contain a path",
 	} {
-		modules, refused := Surveyor{ModulesDir: installed}.modules(settings{lines: parsed(t, "loadmodule "+line)})
+		modules, refused := surveyor{ModulesDir: installed}.modules(settings{lines: parsed(t, "loadmodule "+line)})
 		if got := append(modules, refused...); len(got) != 1 || !strings.HasSuffix(got[0], want) && !strings.Contains(strings.Join(refused, ""), want) {
 			t.Errorf("%s: got %q, want %q", line, got, want)
 		}

@@ -45,7 +45,7 @@ func TestServersInOneDirectory(t *testing.T) {
 					Argv: []string{"/usr/bin/redis-server", conf}})
 			}
 			none := func(context.Context, string) (map[string]string, error) { return nil, nil }
-			s := Surveyor{Host: "127.0.0.1", DataDir: t.TempDir(), Defaults: none, Seeds: none,
+			s := surveyor{Host: "127.0.0.1", DataDir: t.TempDir(), Defaults: none, Seeds: none,
 				Digest: func(secret.Password) string { return "" }, Network: redis.Network{Timeout: waittest.Limit},
 				Units:    func(context.Context, ...string) ([]systemd.Unit, error) { return units, nil },
 				Validate: func(context.Context, string, fleet.Directives) (engine.Verdict, error) { return engine.Verdict{}, nil }}

@@ -18,10 +18,10 @@ const (
 	maxSecuredBytes = 192 << 10
 )
 
-// Reported returns the instances in found that goal has not adopted, truncated to the report
+// reportable returns the instances in found that goal has not adopted, truncated to the report
 // limits. It keeps the lowest ports, so that all nodes report the same groups. goal may be nil;
 // found is not modified.
-func Reported(found []fleet.Unmanaged, goal *fleet.Goal) (out []fleet.Unmanaged) {
+func reportable(found []fleet.Unmanaged, goal *fleet.Goal) (out []fleet.Unmanaged) {
 	var instances []fleet.InstanceGoal
 	if goal != nil {
 		instances = goal.Instances

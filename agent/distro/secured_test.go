@@ -49,7 +49,7 @@ func manualInstance(t *testing.T, root pkitest.Pair, lines, users string, args .
 func surveyUnits(t *testing.T, key secret.Key, units ...systemd.Unit) []fleet.Unmanaged {
 	t.Helper()
 	none := func(context.Context, string) (map[string]string, error) { return nil, nil }
-	found, err := Surveyor{
+	found, err := surveyor{
 		Host: "127.0.0.1", Bind: []string{"127.0.0.1"}, DataDir: t.TempDir(), Network: redis.Network{Timeout: waittest.Limit},
 		Units:    func(context.Context, ...string) ([]systemd.Unit, error) { return units, nil },
 		Defaults: none, Seeds: none, Digest: key.Digest, Shared: func(fleet.Addr) bool { return false },
@@ -94,7 +94,7 @@ func TestSurveySecured(t *testing.T) {
 	if server.Password == "" || server.Password != sentinel.Password || server.TLS.PeerTrust != (fleet.PeerTrust{CA: root.Chain, AuthClients: "yes"}) {
 		t.Errorf("found %+v", found)
 	}
-	reported := Reported(found, nil)
+	reported := reportable(found, nil)
 	if len(reported[0].Refused) > 0 {
 		t.Errorf("the server is refused: %q", reported[0].Refused)
 	}
@@ -193,7 +193,7 @@ func TestUnsavedUsers(t *testing.T) {
 	} {
 		set := settings{lines: []redisconf.Directive{{Name: "user", Args: strings.Fields(line)}}}
 		var u fleet.Unmanaged
-		s := Surveyor{Seal: func(secret.Password) (string, error) { return "", nil }}
+		s := surveyor{Seal: func(secret.Password) (string, error) { return "", nil }}
 		_, err := s.users(t.Context(), listedUsers(live), set, &u)
 		if err != nil || strings.Contains(strings.Join(u.Refused, "; "), "its file would undo") != refused {
 			t.Errorf("user %s: %q, %v", line, u.Refused, err)

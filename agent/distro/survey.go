@@ -25,10 +25,10 @@ import (
 // Units finds the units whose names match one of the patterns, as systemd.Units does.
 type Units func(ctx context.Context, patterns ...string) ([]systemd.Unit, error)
 
-// Surveyor inspects unmanaged servers and sentinels for `redfleet adopt`, and changes nothing. It
+// surveyor inspects unmanaged servers and sentinels for `redfleet adopt`, and changes nothing. It
 // queries each with the password from its configuration file, which is kept only in memory (promise
 // secrets-stay-secret).
-type Surveyor struct {
+type surveyor struct {
 	// Units lists the units, and Network connects to their processes.
 	Units   Units
 	Network redis.Network
@@ -55,7 +55,7 @@ type Surveyor struct {
 
 // Survey returns an entry for each running unmanaged unit. It returns an error only if the systemd
 // query fails.
-func (s Surveyor) Survey(ctx context.Context) ([]fleet.Unmanaged, error) {
+func (s surveyor) Survey(ctx context.Context) ([]fleet.Unmanaged, error) {
 	units, err := s.Units(ctx, unitPatterns()...)
 	if err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func (s Surveyor) Survey(ctx context.Context) ([]fleet.Unmanaged, error) {
 }
 
 // inspectUnit inspects one unit. passwords are those in the files of all units.
-func (s Surveyor) inspectUnit(ctx context.Context, u systemd.Unit, passwords []string) fleet.Unmanaged {
+func (s surveyor) inspectUnit(ctx context.Context, u systemd.Unit, passwords []string) fleet.Unmanaged {
 	unmanaged, _ := engineAndKind(u)
 	refuse := func(format string, args ...any) {
 		unmanaged.Refused = append(unmanaged.Refused, fmt.Sprintf(format, args...))
@@ -151,7 +151,7 @@ func (s Surveyor) inspectUnit(ctx context.Context, u systemd.Unit, passwords []s
 	return unmanaged
 }
 
-func (s Surveyor) server(ctx context.Context, set settings, u *fleet.Unmanaged) error {
+func (s surveyor) server(ctx context.Context, set settings, u *fleet.Unmanaged) error {
 	c := s.Network.Server(u.Addr, set.password.Reveal())
 	defer func() { _ = c.Close() }()
 	admin, err := s.users(ctx, c, set, u)
@@ -234,7 +234,7 @@ func (s Surveyor) server(ctx context.Context, set settings, u *fleet.Unmanaged) 
 	return nil
 }
 
-func (s Surveyor) sentinel(ctx context.Context, set settings, u *fleet.Unmanaged) error {
+func (s surveyor) sentinel(ctx context.Context, set settings, u *fleet.Unmanaged) error {
 	c := s.Network.Sentinel(u.Addr, set.password.Reveal())
 	defer func() { _ = c.Close() }()
 	if _, err := s.users(ctx, c, set, u); err != nil {
@@ -279,7 +279,7 @@ func bindOf(lines []redisconf.Directive) string {
 	return bind
 }
 
-func (s Surveyor) watched(name string, v redis.View, lines []redisconf.Directive) fleet.UnmanagedMaster {
+func (s surveyor) watched(name string, v redis.View, lines []redisconf.Directive) fleet.UnmanagedMaster {
 	m := fleet.UnmanagedMaster{
 		Name: name, Addr: v.Report.Master, Quorum: v.Report.Quorum, Flags: v.Report.MasterFlags,
 		DownAfter: fleet.Duration(v.Master.DownAfter), FailoverTimeout: fleet.Duration(v.Master.FailoverTimeout),

@@ -125,7 +125,7 @@ func TestTheServersDirectory(t *testing.T) {
 	u := fleet.Unmanaged{Engine: fleet.EngineRedis, Addr: fleet.Addr{Host: "127.0.0.1", Port: port}, Dir: "./"}
 	redistest.Start(t, conf, u.Addr.String(), "")
 	none := func(context.Context, string) (map[string]string, error) { return nil, nil }
-	s := Surveyor{Host: "127.0.0.1", DataDir: t.TempDir(), Defaults: none, Seeds: none, Digest: func(secret.Password) string { return "" },
+	s := surveyor{Host: "127.0.0.1", DataDir: t.TempDir(), Defaults: none, Seeds: none, Digest: func(secret.Password) string { return "" },
 		Network:  redis.Network{Timeout: waittest.Limit},
 		Validate: func(context.Context, string, fleet.Directives) (engine.Verdict, error) { return engine.Verdict{}, nil }}
 	errtest.Must(t, s.server(t.Context(), settings{dir: "./no-such-folder"}, &u))

@@ -120,7 +120,7 @@ type userLister interface {
 }
 
 // users adds the instance's ACL users to unmanaged, and returns the user default.
-func (s Surveyor) users(ctx context.Context, c userLister, set settings, unmanaged *fleet.Unmanaged) (redis.ListedUser, error) {
+func (s surveyor) users(ctx context.Context, c userLister, set settings, unmanaged *fleet.Unmanaged) (redis.ListedUser, error) {
 	live, err := c.Users(ctx)
 	if err != nil {
 		return redis.ListedUser{}, err
@@ -223,7 +223,7 @@ func refusedUser(u redis.ListedUser) string {
 }
 
 // peerLogin returns the name and password digest of a login to another instance. The name is empty for default.
-func (s Surveyor) peerLogin(user, password string) (name, digest string) {
+func (s surveyor) peerLogin(user, password string) (name, digest string) {
 	if cmp.Or(user, "default") != "default" {
 		return user, s.Digest(secret.Hashed(secret.Hash(password)))
 	}

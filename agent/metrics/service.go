@@ -4,7 +4,7 @@
 // Exporter provides Prometheus metrics with the names, types and labels of github.com/oliver006/redis_exporter, so
 // existing dashboards and rules work. It queries the instances at scrape time, on connections of its own.
 //
-// UsageRecorder keeps the servers' statistics for an hour. It uses the results of the agent's polls, and also samples the
+// usageRecorder keeps the servers' statistics for an hour. It uses the results of the agent's polls, and also samples the
 // master of each replica, so that the history outlasts the master's node.
 //
 // Meter measures what rollout gates need: error rate, latency, free memory, and disk space and speed. It runs only while
@@ -44,7 +44,7 @@ type Service struct {
 	Now      func() time.Time
 
 	instances Exporter
-	usage     UsageRecorder
+	usage     usageRecorder
 	// masters holds the connections for usage to the master of each server.
 	masters Exporter
 	// mastersInUse makes their users take turns, because a master at maxclients accepts no second connection.
@@ -58,84 +58,86 @@ type Service struct {
 }
 
 // Handle adds the routes of the metrics and statistics to mux.
-func (e *Service) Handle(mux *http.ServeMux) {
-	mux.Handle("GET /metrics", httpd.RequireTLS(metrics.Handler(e.collectMetrics)))
-	mux.Handle("GET "+UsagePath, httpd.RequireTLS(e.usage.Handler(e.Now, e.instances.SlowLog)))
-	mux.Handle("GET "+ConnectionsPath, httpd.RequireTLS(ConnectionsHandler(e.Now, &e.masters, &e.mastersInUse)))
+func (svc *Service) Handle(mux *http.ServeMux) {
+	mux.Handle("GET /metrics", httpd.RequireTLS(metrics.Handler(svc.collectMetrics)))
+	mux.Handle("GET "+UsagePath, httpd.RequireTLS(svc.usage.Handler(svc.Now, svc.instances.SlowLog)))
+	mux.Handle("GET "+connectionsPath, httpd.RequireTLS(connectionsHandler(svc.Now, &svc.masters, &svc.mastersInUse)))
 }
 
 // SetConsulUp records whether the goal watch works.
-func (e *Service) SetConsulUp(up bool) { e.consulUp.Store(up) }
+func (svc *Service) SetConsulUp(up bool) { svc.consulUp.Store(up) }
 
 // Record adds a poll of an instance to the statistics. info is nil unless a server has responded.
-func (e *Service) Record(g fleet.InstanceGoal, info *redis.Info) { e.usage.Record(e.Now(), g, info) }
+func (svc *Service) Record(g fleet.InstanceGoal, info *redis.Info) {
+	svc.usage.Record(svc.Now(), g, info)
+}
 
 // Disconnect closes the connections to all instances.
-func (e *Service) Disconnect() {
-	e.instances.Set(nil)
-	e.masters.Set(nil)
+func (svc *Service) Disconnect() {
+	svc.instances.Set(nil)
+	svc.masters.Set(nil)
 }
 
 // Update updates the exporter's targets and their passwords.
-func (e *Service) Update(goal *fleet.Goal, seen map[fleet.InstanceID]observe.Seen) {
-	e.polledAt.Store(e.Now().UnixMilli())
+func (svc *Service) Update(goal *fleet.Goal, seen map[fleet.InstanceID]observe.Seen) {
+	svc.polledAt.Store(svc.Now().UnixMilli())
 	if goal == nil {
-		e.Disconnect()
+		svc.Disconnect()
 		return
 	}
-	e.exportIssuer(goal)
+	svc.shareIssuer(goal)
 	var targets, masters []Target
 	for _, g := range goal.Instances {
 		// An instance that was never installed does not count as down.
 		if s := seen[g.ID]; g.Assigned != fleet.Running || s.Facts.Identity == "" && s.Facts.Problem == "" && !s.Unmoved {
 			continue
 		}
-		t := Target{ID: g.ID, Group: g.Group, Kind: g.Kind, Addr: g.Addr, Password: e.Secrets.Of(g).Shown, Way: g.TLS,
-			Network: e.Observer.Via(g).For(fleet.ForMetrics, e.Secrets.OwnUsers(g))}
+		t := Target{ID: g.ID, Group: g.Group, Kind: g.Kind, Addr: g.Addr, Password: svc.Secrets.Of(g).Shown, Way: g.TLS,
+			Network: svc.Observer.Via(g).For(fleet.ForMetrics, svc.Secrets.OwnUsers(g))}
 		if g.Cluster != nil {
 			_, shard := g.Cluster.Own()
 			t.Shard = strconv.Itoa(shard.Number)
 		}
 		targets = append(targets, t)
-		t.Addr = e.usage.Master(e.Now(), g.ID)
-		t.Network = e.Observer.Via(g)
+		t.Addr = svc.usage.Master(svc.Now(), g.ID)
+		t.Network = svc.Observer.Via(g)
 		if t.Addr != (fleet.Addr{}) {
 			masters = append(masters, t)
 		}
 	}
-	e.instances.Set(targets)
-	e.masters.Set(masters)
+	svc.instances.Set(targets)
+	svc.masters.Set(masters)
 }
 
 // SampleMasters measures the master of each server for the statistics, until ctx is done.
-func (e *Service) SampleMasters(ctx context.Context) error {
+func (svc *Service) SampleMasters(ctx context.Context) error {
 	for ctxtime.Sleep(ctx, time.Second) == nil {
-		e.mastersInUse.Lock()
-		e.masters.Each(func(t Target, master *redis.StatsClient) { e.usage.Sample(ctx, e.Now, t.ID, master) })
-		e.mastersInUse.Unlock()
+		svc.mastersInUse.Lock()
+		svc.masters.Each(func(t Target, master *redis.StatsClient) { svc.usage.Sample(ctx, svc.Now, t.ID, master) })
+		svc.mastersInUse.Unlock()
 	}
 	return nil
 }
 
 // collectMetrics gathers the samples for a scrape.
-func (e *Service) collectMetrics(ctx context.Context, out metrics.Samples) {
-	out = out.With("fleet", e.Config.Fleet, "node", e.Config.Node)
-	out.With("version", e.Version, "goversion", runtime.Version()).Gauge("redfleet_agent_build_info", "Always 1; the labels identify the running binary.", 1)
+func (svc *Service) collectMetrics(ctx context.Context, out metrics.Samples) {
+	out = out.With("fleet", svc.Config.Fleet, "node", svc.Config.Node)
+	out.With("version", svc.Version, "goversion", runtime.Version()).Gauge("redfleet_agent_build_info", "Always 1; the labels identify the running binary.", 1)
 	out.Flag("redfleet_agent_consul_up",
-		"1 while the agent can read its goal in Consul. A connection that hangs without an error can go unnoticed for 10 minutes.", e.consulUp.Load())
-	if polled := e.polledAt.Load(); polled != 0 {
+		"1 while the agent can read its goal in Consul. A connection that hangs without an error can go unnoticed for 10 minutes.", svc.consulUp.Load())
+	if polled := svc.polledAt.Load(); polled != 0 {
 		out.Gauge("redfleet_agent_last_look_timestamp_seconds", "Unix time of the agent's last poll of its instances. An idle agent polls every second.", float64(polled)/1e3)
 	}
-	e.instances.Collect(ctx, out)
+	svc.instances.Collect(ctx, out)
 }
 
 // MetricsURL returns the metrics URL for use by other hosts.
-func (e *Service) MetricsURL() string {
-	host, port, _ := net.SplitHostPort(e.Config.HTTP)
+func (svc *Service) MetricsURL() string {
+	host, port, _ := net.SplitHostPort(svc.Config.HTTP)
 	if ip, _ := netip.ParseAddr(host); host == "" || ip.IsUnspecified() {
-		host = e.Config.Address
+		host = svc.Config.Address
 	}
-	if e.Config.HTTPS {
+	if svc.Config.HTTPS {
 		return "https://" + net.JoinHostPort(host, port) + "/metrics"
 	}
 	return "http://" + net.JoinHostPort(host, port) + "/metrics"

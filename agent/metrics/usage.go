@@ -15,8 +15,8 @@ import (
 // staleAfter is the age at which a poll no longer describes the server.
 const staleAfter = 15 * time.Second
 
-// UsageRecorder holds the statistics of a node's servers. It is safe for concurrent use, and the zero value is ready.
-type UsageRecorder struct {
+// usageRecorder holds the statistics of a node's servers. It is safe for concurrent use, and the zero value is ready.
+type usageRecorder struct {
 	mu      sync.Mutex
 	servers map[fleet.InstanceID]*series
 }
@@ -65,7 +65,7 @@ func (c counters) withRates(f stats.Figures, earlier counters) stats.Figures {
 }
 
 // Record adds a poll of an instance. info is nil if it is not a server or did not respond.
-func (r *UsageRecorder) Record(now time.Time, g fleet.InstanceGoal, info *redis.Info) {
+func (r *usageRecorder) Record(now time.Time, g fleet.InstanceGoal, info *redis.Info) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.servers[g.ID]
@@ -155,7 +155,7 @@ func replicaLags(g fleet.InstanceGoal, info *redis.Info) (lags map[string]int64,
 }
 
 // readings returns the readings of one group with their samples or, if group is empty, all readings without samples.
-func (r *UsageRecorder) readings(now time.Time, group string) []stats.Reading {
+func (r *usageRecorder) readings(now time.Time, group string) []stats.Reading {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	all := []stats.Reading{}

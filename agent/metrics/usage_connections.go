@@ -16,10 +16,10 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// ConnectionsPath is the route at which an agent lists the clients of a master that accepts no new connection. The
+// connectionsPath is the route at which an agent lists the clients of a master that accepts no new connection. The
 // request, which is a timestamp, and the response are encrypted with the group's password, so only a caller that could
 // run CLIENT LIST itself is served.
-const ConnectionsPath = "/connections"
+const connectionsPath = "/connections"
 
 // maxClockSkew is how far a request's timestamp may be from the agent's time.
 const maxClockSkew = 5 * time.Minute
@@ -31,8 +31,8 @@ type connectionsResponse struct {
 	Problem string
 }
 
-// ConnectionsHandler serves [FetchConnections]. inUse must be held by every other user of masters' connections.
-func ConnectionsHandler(now func() time.Time, masters *Exporter, inUse *sync.Mutex) http.Handler {
+// connectionsHandler serves [FetchConnections]. inUse must be held by every other user of masters' connections.
+func connectionsHandler(now func() time.Time, masters *Exporter, inUse *sync.Mutex) http.Handler {
 	served := map[string]time.Time{} // guarded by inUse
 	expired := func(_ string, at time.Time) bool { return now().Sub(at).Abs() > maxClockSkew }
 	list := func(ctx context.Context, t Target, at time.Time) (r connectionsResponse) {
@@ -72,7 +72,7 @@ func FetchConnections(ctx context.Context, via redis.Dialer, agent fleet.Report,
 	request := secret.EncryptShared([]byte(time.Now().UTC().Format(time.RFC3339Nano)), password, requestPurpose(server))
 	var encrypted string
 	var r connectionsResponse
-	err := fetchFrom(ctx, via, agent, ConnectionsPath, url.Values{"server": {server.String()}, "request": {request}}, &encrypted)
+	err := fetchFrom(ctx, via, agent, connectionsPath, url.Values{"server": {server.String()}, "request": {request}}, &encrypted)
 	if err != nil {
 		return r.Sample, err
 	}

@@ -32,7 +32,7 @@ func TestConnectionsAtMaxClients(t *testing.T) {
 	proxytest.LogIn(t, server.Addr.String()).Want("CLIENT SETNAME leaky", "+OK")
 	server.Do("CONFIG", "SET", "maxclients", "1")
 
-	handler := ConnectionsHandler(time.Now, &masters, &sync.Mutex{})
+	handler := connectionsHandler(time.Now, &masters, &sync.Mutex{})
 	var requested atomic.Value
 	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		requested.Store(r.URL.String())

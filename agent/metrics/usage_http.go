@@ -31,12 +31,12 @@ const (
 	maxResponse    = 64 << 20
 )
 
-// SlowLogReader returns a server's newest slow log entries. It must omit the arguments, because the agent's port
+// slowLogReader returns a server's newest slow log entries. It must omit the arguments, because the agent's port
 // is not authenticated.
-type SlowLogReader func(context.Context, fleet.Addr) ([]stats.SlowEntry, error)
+type slowLogReader func(context.Context, fleet.Addr) ([]stats.SlowEntry, error)
 
-// Handler serves the readings for [Fetch].
-func (r *UsageRecorder) Handler(now func() time.Time, slowLog SlowLogReader) http.Handler {
+// Handler serves the readings for [FetchUsageVia].
+func (r *usageRecorder) Handler(now func() time.Time, slowLog slowLogReader) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		group := req.URL.Query().Get("group")
 		readings := r.readings(now(), group)
@@ -59,12 +59,12 @@ func writeJSON(w http.ResponseWriter, response any) {
 	_ = json.NewEncoder(w).Encode(response) // the caller reports an incomplete response
 }
 
-// FetchUsage queries the agent that wrote a report. See [Path] for group.
+// FetchUsage is FetchUsageVia with a direct connection.
 func FetchUsage(ctx context.Context, agent fleet.Report, group string) ([]stats.Reading, error) {
 	return FetchUsageVia(ctx, nil, agent, group)
 }
 
-// FetchUsageVia is like Fetch, but connects with via unless that is nil.
+// FetchUsageVia queries the agent that wrote a report, through via unless that is nil. See [UsagePath] for group.
 func FetchUsageVia(ctx context.Context, via redis.Dialer, agent fleet.Report, group string) ([]stats.Reading, error) {
 	host, _, _ := net.SplitHostPort(agent.HTTPAddress())
 	var readings []stats.Reading

@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// MasterClient is a connection to the address that [Recorder.Master] returned.
-type MasterClient interface {
+// masterClient is a connection to the address that [Recorder.Master] returned.
+type masterClient interface {
 	Addr() fleet.Addr
 	ProxyClients(context.Context) (int64, error)
 	Info(context.Context) (redis.Info, error)
@@ -18,7 +18,7 @@ type MasterClient interface {
 
 // Master returns the address to sample for an instance: its own if it is a master, and otherwise its master's. It is
 // zero if there is none.
-func (r *UsageRecorder) Master(now time.Time, id fleet.InstanceID) fleet.Addr {
+func (r *usageRecorder) Master(now time.Time, id fleet.InstanceID) fleet.Addr {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s := r.servers[id]; s != nil && now.Sub(s.last.at) <= staleAfter {
@@ -29,7 +29,7 @@ func (r *UsageRecorder) Master(now time.Time, id fleet.InstanceID) fleet.Addr {
 
 // Sample measures the latency of an instance's master and counts its clients behind proxies. Call it every second.
 // For a replica, it also reads the master's figures once per stats.Interval.
-func (r *UsageRecorder) Sample(ctx context.Context, now func() time.Time, id fleet.InstanceID, master MasterClient) {
+func (r *usageRecorder) Sample(ctx context.Context, now func() time.Time, id fleet.InstanceID, master masterClient) {
 	began := now()
 	proxied, err := master.ProxyClients(ctx)
 	took := now().Sub(began)

@@ -134,8 +134,8 @@ type Seen struct {
 	Overflow string
 	// Full is set while a master is out of memory for writes.
 	Full *fleet.FullMemory
-	// Vitals is set while the goal requests measurements.
-	Vitals *fleet.Measurements
+	// Measurements is set while the goal requests measurements.
+	Measurements *fleet.Measurements
 	// Drift lists the directives whose live values differ from the rendered ones.
 	Drift []string
 	// Lingers is set if the process is still running seconds after a stop request.

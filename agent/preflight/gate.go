@@ -12,9 +12,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// preflightRetry is the retry interval of a failed preflight, so that fixes are detected
+// gateRetry is the retry interval of a failed preflight, so that fixes are detected
 // automatically.
-const preflightRetry = 5 * time.Second
+const gateRetry = 5 * time.Second
 
 // Gate blocks new instances until preflight passes, once per goal that adds any. It never blocks a
 // previously started instance (promise fail-static). The main loop owns it; only the check runs in
@@ -33,13 +33,13 @@ type Gate struct {
 	reason, names string
 	retryAt       time.Time
 	// running receives the result of the current check. It is nil if none is running.
-	running chan preflightResult
+	running chan gateResult
 	work    sync.WaitGroup
 	spare   spareChecks
 }
 
-// preflightResult is the preflight result for one goal.
-type preflightResult struct {
+// gateResult is the preflight result for one goal.
+type gateResult struct {
 	epoch    uint64
 	document Document
 }
@@ -97,9 +97,9 @@ func (g *Gate) collectResult() {
 	select {
 	case v := <-g.running:
 		g.running = nil
-		g.reason, g.names = preflightFailure(v.document)
+		g.reason, g.names = blockReason(v.document)
 		if v.epoch == g.epoch {
-			g.passed, g.retryAt = v.document.OK, g.Now().Add(preflightRetry)
+			g.passed, g.retryAt = v.document.OK, g.Now().Add(gateRetry)
 		}
 	default:
 	}
@@ -110,10 +110,10 @@ func (g *Gate) start(ctx context.Context, goal fleet.Goal) {
 	if g.running != nil || g.Now().Before(g.retryAt) {
 		return
 	}
-	done := make(chan preflightResult, 1)
+	done := make(chan gateResult, 1)
 	g.running = done
 	g.work.Go(func() {
-		done <- preflightResult{goal.Epoch, g.Check(ctx, goal)}
+		done <- gateResult{goal.Epoch, g.Check(ctx, goal)}
 		g.Wake()
 	})
 }
@@ -125,16 +125,16 @@ func (g *Gate) Close() {
 	}
 }
 
-// preflightFailure returns the preflight errors as one sentence, and the names of the failed checks.
-func preflightFailure(d Document) (reason, names string) {
-	if reason, names = preflightErrors(d); names == "" {
+// blockReason returns the preflight errors as one sentence, and the names of the failed checks.
+func blockReason(d Document) (reason, names string) {
+	if reason, names = failedChecks(d); names == "" {
 		return "", ""
 	}
 	return fleet.Unfit + ", so nothing new is installed here: " + reason, names
 }
 
-// preflightErrors returns the findings and the names of the failed checks.
-func preflightErrors(d Document) (findings, names string) {
+// failedChecks returns the findings and the names of the failed checks.
+func failedChecks(d Document) (findings, names string) {
 	var parts []string
 	for _, r := range d.Checks {
 		if r.Status == Error {

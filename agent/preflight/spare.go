@@ -45,7 +45,7 @@ func (g *Gate) CheckAsSpare(ctx context.Context, goal fleet.Goal) (results map[s
 		s.running = done
 		g.work.Go(func() {
 			done <- resultsOf(goal.SpareChecks, func(c fleet.SpareCheck) string {
-				failed, _ := preflightErrors(g.Check(ctx, fleet.Goal{Node: c.Node, Epoch: goal.Epoch, Instances: c.Instances}))
+				failed, _ := failedChecks(g.Check(ctx, fleet.Goal{Node: c.Node, Epoch: goal.Epoch, Instances: c.Instances}))
 				return failed
 			})
 			g.Wake()

@@ -31,7 +31,7 @@ func Redis(s observe.Seen) *fleet.RedisReport {
 	r.Resync = s.Facts.Memory.Resync
 	r.AOFError, r.SaveError = i.AOF && !i.AOFOK, !i.SaveOK
 	r.SaveStops, r.Full = r.SaveError && i.SaveStops, s.Full
-	r.Measurements, r.Cluster, r.NoClients = s.Vitals, s.Cluster, i.Refuses
+	r.Measurements, r.Cluster, r.NoClients = s.Measurements, s.Cluster, i.Refuses
 	r.EngineBugs = s.EngineBugs
 	if facts := s.Facts.Redis; facts != nil {
 		r.AwaitsModules = facts.AwaitsModules && facts.Priority == 0 && !facts.Electable

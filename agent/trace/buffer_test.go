@@ -37,7 +37,7 @@ func words(events []fleet.Event) (all []string) {
 // and other masters are ignored.
 func TestABurstIsOneEvent(t *testing.T) {
 	buffer, g := NewBuffer("n2"), goal(fleet.KindSentinel)
-	buffer.SeePings(g.ID, Pings{Began: at(0), Ended: at(0), Master: host(1, 6379), Answer: 4 * time.Second, Pending: 3 * time.Second})
+	buffer.SeePings(g.ID, pingTimes{Began: at(0), Ended: at(0), Master: host(1, 6379), Answer: 4 * time.Second, Pending: 3 * time.Second})
 	for _, line := range []string{
 		"+sdown master main 10.0.0.1 6379", "+sdown master other 10.0.0.1 6380", "+sdown slave 10.0.0.3:6380 10.0.0.3 6380 @ other 10.0.0.1 6380",
 		"+sdown sentinel id1 10.0.0.1 26379 @ main 10.0.0.1 6379", "+odown master main 10.0.0.1 6379 #quorum 2/2", "+new-epoch 7", "+try-failover master main 10.0.0.1 6379",
@@ -84,22 +84,22 @@ func TestAFlappingSentinel(t *testing.T) {
 }
 
 func TestPolls(t *testing.T) {
-	master, gone := Poll{Role: fleet.RoleMaster}, Poll{Gone: true}
-	replica := func(of int, up bool, offset int64) Poll {
-		return Poll{Role: fleet.RoleReplica, Master: host(of, 6379), LinkUp: up, Offset: offset}
+	master, gone := serverPoll{Role: fleet.RoleMaster}, serverPoll{Gone: true}
+	replica := func(of int, up bool, offset int64) serverPoll {
+		return serverPoll{Role: fleet.RoleReplica, Master: host(of, 6379), LinkUp: up, Offset: offset}
 	}
 	for name, c := range map[string]struct {
 		forms bool
-		polls []Poll
+		polls []serverPoll
 		want  string
 	}{
-		"a master at rest":      {polls: []Poll{master, master, master}},
-		"a replica at rest":     {polls: []Poll{replica(1, true, 1), replica(1, true, 2)}},
-		"a bring-up":            {forms: true, polls: []Poll{gone, replica(1, false, 0), replica(1, true, 0)}},
-		"a replica is started":  {polls: []Poll{replica(1, true, 1), gone, {}, replica(1, true, 1)}},
-		"a crash, and a return": {polls: []Poll{master, gone, gone, {}, replica(1, false, 0), replica(1, true, 0)}, want: "last-seen n2,ended n2,demoted n2 n1,follows n2 n1"},
-		"a master stands still": {polls: []Poll{master, {}, {}, master}, want: "last-seen n2,silent n2,serves n2"},
-		"a promotion": {polls: []Poll{replica(1, true, 1), replica(1, true, 2), replica(1, false, 2), {Role: fleet.RoleMaster, Refuses: true}, master},
+		"a master at rest":      {polls: []serverPoll{master, master, master}},
+		"a replica at rest":     {polls: []serverPoll{replica(1, true, 1), replica(1, true, 2)}},
+		"a bring-up":            {forms: true, polls: []serverPoll{gone, replica(1, false, 0), replica(1, true, 0)}},
+		"a replica is started":  {polls: []serverPoll{replica(1, true, 1), gone, {}, replica(1, true, 1)}},
+		"a crash, and a return": {polls: []serverPoll{master, gone, gone, {}, replica(1, false, 0), replica(1, true, 0)}, want: "last-seen n2,ended n2,demoted n2 n1,follows n2 n1"},
+		"a master stands still": {polls: []serverPoll{master, {}, {}, master}, want: "last-seen n2,silent n2,serves n2"},
+		"a promotion": {polls: []serverPoll{replica(1, true, 1), replica(1, true, 2), replica(1, false, 2), {Role: fleet.RoleMaster, Refuses: true}, master},
 			want: "last-stream n1 n2,link-lost n2 n1,promoted n2,refuses n2,serves n2"},
 	} {
 		buffer, g := NewBuffer("n2"), goal(fleet.KindRedis)

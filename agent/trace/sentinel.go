@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Channels returns the Sentinel event channels to subscribe to. Discovery events are excluded.
-func Channels() []string {
+// sentinelChannels returns the Sentinel event channels to subscribe to. Discovery events are excluded.
+func sentinelChannels() []string {
 	return []string{
 		"+sdown", "-sdown", "+odown", "-odown", "+new-epoch", "+try-failover", "+vote-for-leader", "+elected-leader", "+selected-slave",
 		"+failover-state-wait-promotion", "+promoted-slave", "+slave-reconf-done", "+switch-master", "+failover-end", "+failover-end-for-timeout",
@@ -38,16 +38,16 @@ func (bu *Buffer) sentinel(id fleet.InstanceID) *sentinel {
 	return bu.sentinels[id]
 }
 
-// Pings holds the ages of the master's last reply and of the pending PING, as polled from a
+// pingTimes holds the ages of the master's last reply and of the pending PING, as polled from a
 // sentinel.
-type Pings struct {
+type pingTimes struct {
 	Began, Ended    time.Time
 	Master          fleet.Addr
 	Answer, Pending time.Duration
 }
 
 // SeePings stores p in case the sentinel later marks the master down.
-func (bu *Buffer) SeePings(id fleet.InstanceID, p Pings) {
+func (bu *Buffer) SeePings(id fleet.InstanceID, p pingTimes) {
 	s := bu.sentinel(id)
 	s.master, s.answered, s.unanswered = p.Master, time.Time{}, time.Time{}
 	if p.Answer > p.Pending || p.Pending == 0 { // otherwise both date from the master's discovery

@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/format/nodesconf"
 )
 
-// Poll is the result of polling a local server.
-type Poll struct {
+// serverPoll is the result of polling a local server.
+type serverPoll struct {
 	Began, Ended time.Time
 	// Role is empty if the server did not reply. Gone is set if its process exited, as described by
 	// Exit.
@@ -30,7 +30,7 @@ type Poll struct {
 // server is the state accumulated from polls.
 type server struct {
 	// last is the last poll with a reply; served is the last that found writes accepted.
-	last, served Poll
+	last, served serverPoll
 	// state is the Word of a master's last mark, or empty for a replica.
 	state string
 	// follows is the master whose link was last recorded as up.
@@ -44,7 +44,7 @@ type server struct {
 
 // See records marks for what changed since the previous poll of server g. The first poll only sets
 // the baseline.
-func (bu *Buffer) See(g *fleet.InstanceGoal, p Poll) {
+func (bu *Buffer) See(g *fleet.InstanceGoal, p serverPoll) {
 	s, known := bu.servers[g.ID]
 	if !known {
 		s = &server{flags: map[string]string{}}
@@ -82,7 +82,7 @@ func TakeoverRequested(g *fleet.InstanceGoal, successor fleet.Addr, at time.Time
 	return fleet.TraceEvent{At: at, Word: fleet.MarkAsked, Of: member.Name(), To: name(g, successor), Shard: shard.Number}
 }
 
-func stateOf(p Poll) string {
+func stateOf(p serverPoll) string {
 	switch {
 	case p.Gone:
 		return fleet.MarkEnded
@@ -98,7 +98,7 @@ func stateOf(p Poll) string {
 	return fleet.MarkServes
 }
 
-func (s *server) asMaster(g *fleet.InstanceGoal, own string, p Poll) (marks []fleet.TraceEvent) {
+func (s *server) asMaster(g *fleet.InstanceGoal, own string, p serverPoll) (marks []fleet.TraceEvent) {
 	was, now := s.state, stateOf(p)
 	if p.Role == "" && (was == "" || was == fleet.MarkEnded) {
 		return nil // ignore stopped replicas and servers that are starting
@@ -134,7 +134,7 @@ func (s *server) asMaster(g *fleet.InstanceGoal, own string, p Poll) (marks []fl
 	return marks
 }
 
-func (s *server) asReplica(g *fleet.InstanceGoal, own string, p Poll) []fleet.TraceEvent {
+func (s *server) asReplica(g *fleet.InstanceGoal, own string, p serverPoll) []fleet.TraceEvent {
 	if p.Role == fleet.RoleMaster {
 		s.follows, s.streamed = fleet.Addr{}, time.Time{}
 	}
@@ -165,7 +165,7 @@ func (s *server) asReplica(g *fleet.InstanceGoal, own string, p Poll) []fleet.Tr
 const fewShards = 6
 
 // flagged returns marks for changes in the failure flags of cluster masters.
-func (s *server) flagged(g *fleet.InstanceGoal, own string, p Poll) (marks []fleet.TraceEvent) {
+func (s *server) flagged(g *fleet.InstanceGoal, own string, p serverPoll) (marks []fleet.TraceEvent) {
 	for _, n := range p.Cluster.Nodes {
 		was, now := s.flags[n.ID], ""
 		switch {

@@ -60,31 +60,31 @@ func (r *Recorder) Observe(
 	case s.Sentinel != nil:
 		m := s.Sentinel.Master
 		r.Buffer.SeePings(g.ID,
-			Pings{Began: began, Ended: r.Now(), Master: m.Addr, Answer: m.LastAnswer, Pending: m.PingPending})
+			pingTimes{Began: began, Ended: r.Now(), Master: m.Addr, Answer: m.LastAnswer, Pending: m.PingPending})
 		r.subscribe(ctx, g, password)
 	case g.Kind == fleet.KindRedis && s.Facts.Unit.State != "" && ctx.Err() == nil:
-		r.Buffer.See(&g, traceSample(began, r.Now(), s))
+		r.Buffer.See(&g, pollOf(began, r.Now(), s))
 	}
 }
 
-func traceSample(began, ended time.Time, s observe.Seen) Poll {
-	l := Poll{Began: began, Ended: ended, Gone: s.Facts.Unit.State != fleet.UnitActive}
-	if l.Gone {
-		l.Exit = s.Facts.Unit.Exit
+func pollOf(began, ended time.Time, s observe.Seen) serverPoll {
+	p := serverPoll{Began: began, Ended: ended, Gone: s.Facts.Unit.State != fleet.UnitActive}
+	if p.Gone {
+		p.Exit = s.Facts.Unit.Exit
 	}
 	if i := s.Info; i != nil {
-		l.Role = i.Role
-		l.Offset = i.Offset
-		l.Inherited = max(0, i.SecondOffset-1)
-		l.Master = i.Master
-		l.LinkUp = i.LinkUp
-		l.Ending, l.Needs = i.Ending, i.MinReplicas
-		l.Refuses = i.Loading || i.RefusesWrites() || s.Cluster != nil && !s.Cluster.OK
+		p.Role = i.Role
+		p.Offset = i.Offset
+		p.Inherited = max(0, i.SecondOffset-1)
+		p.Master = i.Master
+		p.LinkUp = i.LinkUp
+		p.Ending, p.Needs = i.Ending, i.MinReplicas
+		p.Refuses = i.Loading || i.RefusesWrites() || s.Cluster != nil && !s.Cluster.OK
 	}
 	if s.Facts.Cluster != nil && s.Cluster != nil {
-		l.Cluster = s.Facts.Cluster.View
+		p.Cluster = s.Facts.Cluster.View
 	}
-	return l
+	return p
 }
 
 // subscribe subscribes to a sentinel if necessary. The caller must hold r.mu.
@@ -102,14 +102,14 @@ func (r *Recorder) subscribe(ctx context.Context, g fleet.InstanceGoal, password
 	via := r.Observer.Via(g)
 	r.work.Go(func() {
 		defer stop()
-		err := via.SubscribeSentinel(ctx, g.Addr, g.SentinelPassword(password.Reveal()), Channels(), func(word, text string) {
-			if word == "+switch-master" {
+		err := via.SubscribeSentinel(ctx, g.Addr, g.SentinelPassword(password.Reveal()), sentinelChannels(), func(channel, text string) {
+			if channel == "+switch-master" {
 				time.AfterFunc(switchMasterDelay, r.Wake)
 			}
 			now := r.Now()
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			r.Buffer.Record(&e.goal, now, word, text)
+			r.Buffer.Record(&e.goal, now, channel, text)
 		})
 		r.Log.WithField("instance", g.ID).WithError(err).Debug("the subscription to Sentinel events was closed")
 		r.mu.Lock()
@@ -141,7 +141,8 @@ func (r *Recorder) Flush(goal *fleet.Goal) {
 		if !slices.ContainsFunc(goal.Instances, func(g fleet.InstanceGoal) bool {
 			return g.ID == id && g.Addr == e.goal.Addr
 		}) {
-			if delete(r.subscriptions, id); e.stop != nil {
+			delete(r.subscriptions, id)
+			if e.stop != nil {
 				e.stop()
 			}
 		}

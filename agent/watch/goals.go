@@ -15,8 +15,8 @@ import (
 
 // GoalUpdate is the latest state of the goal and control watches.
 type GoalUpdate struct {
-	Goal    GoalRecord[fleet.Goal]
-	Control GoalRecord[fleet.Control]
+	Goal    Watched[fleet.Goal]
+	Control Watched[fleet.Control]
 	// ControlGone is set only if Consul confirmed that the control record is missing, never for
 	// lack of a response (hazard K5).
 	ControlGone bool
@@ -24,8 +24,8 @@ type GoalUpdate struct {
 	GoalRead bool
 }
 
-// GoalRecord is a watched record, decoded once rather than on every pass.
-type GoalRecord[T any] struct {
+// Watched is a watched record, decoded once rather than on every pass.
+type Watched[T any] struct {
 	// Present is set if the key has a value. Watched keys are created empty.
 	Present bool
 	Record  T
@@ -33,8 +33,8 @@ type GoalRecord[T any] struct {
 	Err     error
 }
 
-// DecodeGoal decodes the entry of a watched key.
-func DecodeGoal[T any](e consul.Entry) (t GoalRecord[T]) {
+// Decode decodes the entry of a watched key.
+func Decode[T any](e consul.Entry) (t Watched[T]) {
 	t.index = e.Index
 	t.Present = len(e.Value) > 0
 	if t.Present {
@@ -94,14 +94,14 @@ func (w *Goal) Run(ctx context.Context) error {
 	go func() {
 		done <- w.Consul.WatchKey(ctx, w.Keys.Goal(w.Node), func(e consul.Entry, found bool) {
 			w.Answered(found)
-			w.set(func(o *GoalUpdate) { o.Goal, o.GoalRead = DecodeGoal[fleet.Goal](e), true })
+			w.set(func(o *GoalUpdate) { o.Goal, o.GoalRead = Decode[fleet.Goal](e), true })
 			wakeup.Send(changed)
 		})
 	}()
 	go func() {
 		var rechecked uint64 // a goal that was imported manually keeps looking lost
 		done <- w.Consul.FollowKey(ctx, w.Keys.Control(), changed, func(e consul.Entry, found bool) (more bool) {
-			w.set(func(o *GoalUpdate) { o.Control, o.ControlGone = DecodeGoal[fleet.Control](e), !found })
+			w.set(func(o *GoalUpdate) { o.Control, o.ControlGone = Decode[fleet.Control](e), !found })
 			o := w.Latest()
 			if o.goalMayBeLost() && rechecked != o.Goal.index {
 				rechecked = o.Goal.index

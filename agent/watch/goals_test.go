@@ -7,7 +7,7 @@ import (
 )
 
 func TestGoalMayBeLost(t *testing.T) {
-	goal := GoalRecord[fleet.Goal]{Present: true, index: 50, Record: fleet.Goal{FleetID: "f", Epoch: 4}}
+	goal := Watched[fleet.Goal]{Present: true, index: 50, Record: fleet.Goal{FleetID: "f", Epoch: 4}}
 	for name, tc := range map[string]struct {
 		index, committed uint64
 		want             bool
@@ -18,7 +18,7 @@ func TestGoalMayBeLost(t *testing.T) {
 		"committed at a lower index":        {49, 4, true},
 		"another plan has the goal's index": {50, 5, true},
 	} {
-		o := GoalUpdate{Goal: goal, Control: GoalRecord[fleet.Control]{Present: true, index: tc.index, Record: fleet.Control{FleetID: "f", Committed: tc.committed}}}
+		o := GoalUpdate{Goal: goal, Control: Watched[fleet.Control]{Present: true, index: tc.index, Record: fleet.Control{FleetID: "f", Committed: tc.committed}}}
 		if got := o.goalMayBeLost(); got != tc.want {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
 		}

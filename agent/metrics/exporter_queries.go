@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/stats"
 	"github.com/redfleet/redfleet/internal/ha/traffic"
 )
 
@@ -24,4 +25,15 @@ func (e *Exporter) Connections(ctx context.Context, t Target) (traffic.ServerSam
 	l := e.takeClient(t)
 	defer e.returnClient(l)
 	return l.client.ListConnections(context.WithoutCancel(ctx)) // a cancellation would close the connection
+}
+
+// SlowLog returns the newest entries of a target's slow log, without arguments. It returns none for other addresses.
+func (e *Exporter) SlowLog(ctx context.Context, addr fleet.Addr) ([]stats.SlowEntry, error) {
+	t, found := e.Target(addr)
+	if !found {
+		return nil, nil
+	}
+	l := e.takeClient(t)
+	defer e.returnClient(l)
+	return l.client.SlowCommands(ctx, stats.SlowEntries, false)
 }

@@ -25,7 +25,7 @@ const (
 	surveyTimeout      = 15 * time.Second
 )
 
-// Watcher finds and caches the instances. It is safe for concurrent use.
+// Watcher finds and caches the instances that redfleet does not manage. It is safe for concurrent use.
 type Watcher struct {
 	Config specfile.AgentConfig
 	Key    secret.Key
@@ -47,60 +47,60 @@ type Watcher struct {
 	probing sync.Mutex
 }
 
-func (s *Watcher) set(found []fleet.Unmanaged) (changed bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	changed = !reflect.DeepEqual(s.found, found)
-	s.found = found
+func (w *Watcher) set(found []fleet.Unmanaged) (changed bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	changed = !reflect.DeepEqual(w.found, found)
+	w.found = found
 	return changed
 }
 
-// NotAdopted returns the instances that goal has not adopted, and updates s.shared.
-func (s *Watcher) NotAdopted(goal *fleet.Goal) []fleet.Unmanaged {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.shared = nil
+// NotAdopted returns the instances that goal has not adopted, and updates w.shared.
+func (w *Watcher) NotAdopted(goal *fleet.Goal) []fleet.Unmanaged {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.shared = nil
 	if goal != nil {
 		for _, g := range goal.Instances {
 			for _, m := range g.Shared.Watching() {
-				s.shared = append(s.shared, m.Addr)
+				w.shared = append(w.shared, m.Addr)
 			}
 		}
 	}
-	return Reported(s.found, goal)
+	return reportable(w.found, goal)
 }
 
-func (s *Watcher) isShared(addr fleet.Addr) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Contains(s.shared, addr)
+func (w *Watcher) isShared(addr fleet.Addr) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Contains(w.shared, addr)
 }
 
 // Run inspects the distribution's units periodically until ctx is canceled. It does nothing
 // without systemd.
-func (s *Watcher) Run(ctx context.Context) error {
-	if s.Units == nil {
+func (w *Watcher) Run(ctx context.Context) error {
+	if w.Units == nil {
 		return nil
 	}
-	engines := &engineCache{find: s.FindEngine, defaults: map[string]map[string]string{},
+	engines := &engineCache{find: w.FindEngine, defaults: map[string]map[string]string{},
 		verdicts: map[string]engine.Verdict{}}
-	surveyor := Surveyor{
-		Units: s.Units, Network: s.Network,
-		Host: s.Config.Address, Bind: s.Config.Bind, DataDir: s.Config.DataDir, Digest: s.Key.Digest, Shared: s.isShared,
-		Hostname: s.Config.AnnounceHostname, ModulesDir: s.Config.ModulesDir,
-		Defaults: engines.Defaults, Seeds: engines.Seeds, Validate: engines.Validate, Seal: stableSealer(s.Key),
+	s := surveyor{
+		Units: w.Units, Network: w.Network,
+		Host: w.Config.Address, Bind: w.Config.Bind, DataDir: w.Config.DataDir, Digest: w.Key.Digest, Shared: w.isShared,
+		Hostname: w.Config.AnnounceHostname, ModulesDir: w.Config.ModulesDir,
+		Defaults: engines.Defaults, Seeds: engines.Seeds, Validate: engines.Validate, Seal: stableSealer(w.Key),
 	}
 	complained := ""
 	for {
-		found, err := s.surveyOnce(ctx, surveyor)
+		found, err := w.surveyOnce(ctx, s)
 		if message := errorText(err); message != complained && ctx.Err() == nil {
 			complained = message
 			if err != nil {
-				s.Log.WithError(err).Warn("cannot inspect the distribution's units")
+				w.Log.WithError(err).Warn("cannot inspect the distribution's units")
 			}
 		}
-		if err == nil && s.set(found) {
-			s.Wake()
+		if err == nil && w.set(found) {
+			w.Wake()
 		}
 		pause := surveyIdleInterval
 		if len(found) > 0 {
@@ -112,17 +112,17 @@ func (s *Watcher) Run(ctx context.Context) error {
 	}
 }
 
-func (s *Watcher) surveyOnce(ctx context.Context, surveyor Surveyor) ([]fleet.Unmanaged, error) {
-	defer s.Pause()()
+func (w *Watcher) surveyOnce(ctx context.Context, s surveyor) ([]fleet.Unmanaged, error) {
+	defer w.Pause()()
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	return surveyor.Survey(ctx)
+	return s.Survey(ctx)
 }
 
 // Pause waits for a running survey, and prevents others until resume is called.
-func (s *Watcher) Pause() (resume func()) {
-	s.probing.Lock()
-	return s.probing.Unlock
+func (w *Watcher) Pause() (resume func()) {
+	w.probing.Lock()
+	return w.probing.Unlock
 }
 
 func errorText(err error) string {
