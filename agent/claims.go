@@ -54,8 +54,8 @@ func (a *agent) handleClaims(ctx context.Context, seen map[fleet.InstanceID]obse
 		if s.Info != nil && s.Info.Role == fleet.RoleReplica && (g.Synchronous == 0 || s.Info.Master != fleet.Addr{}) {
 			a.instances.Of(g.ID).lastMaster = s.Info.Master
 		}
-		if held && claim.Node == a.cfg.Node && entry.Session == a.pub.Session() &&
-			(claimObsolete(g, s) || s.Info != nil && a.now().Sub(claim.At) > fastPollFor) {
+		own := held && claim.Node == a.cfg.Node && entry.Session == a.pub.Session()
+		if own && (claimObsolete(g, s) || s.Info != nil && a.now().Sub(claim.At) > fastPollFor) {
 			a.releaseClaim(ctx, g, entry)
 		}
 	}

@@ -16,8 +16,9 @@ import (
 func (a *agent) enforceClosure(ctx context.Context, g fleet.InstanceGoal, password secret.Password, s *observe.Seen) {
 	phase := apply.ClosurePhase(g, s.Facts.Memory)
 	closed := phase.Closes()
-	if !closed && s.Facts.Memory.Closure == "" || g.Kind != fleet.KindRedis || g.Assigned != fleet.Running ||
-		s.Facts.Identity != g.GroupID && !s.Unmoved {
+	staysOpen := !closed && s.Facts.Memory.Closure == ""
+	notInstalled := s.Facts.Identity != g.GroupID && !s.Unmoved
+	if staysOpen || g.Kind != fleet.KindRedis || g.Assigned != fleet.Running || notInstalled {
 		return
 	}
 	if closed { // first, so that a reopening undoes whatever follows

@@ -40,8 +40,10 @@ func (a *agent) demoteReplacedMasters(ctx context.Context, seen map[fleet.Instan
 		if !in.isolated() {
 			in.outvoted = evidence.Outvoted{}
 		}
-		if g.Kind != fleet.KindRedis || g.Monitor == nil || !owner.Allows(roles.Realignment) || g.Assigned != fleet.Running ||
-			s.Unmoved && !in.isolated() || s.Info == nil || s.Info.Role != fleet.RoleMaster || !a.shouldCheckMasters(g, seen) {
+		monitored := g.Kind == fleet.KindRedis && g.Monitor != nil && g.Assigned == fleet.Running
+		mayDemote := monitored && owner.Allows(roles.Realignment) && (!s.Unmoved || in.isolated())
+		isMaster := s.Info != nil && s.Info.Role == fleet.RoleMaster
+		if !mayDemote || !isMaster || !a.shouldCheckMasters(g, seen) {
 			continue
 		}
 		password, err := a.secrets.Password(ctx, g)

@@ -64,7 +64,8 @@ func (a *agent) trackerInput(id fleet.InstanceID, seen map[fleet.InstanceID]obse
 	g, assigned := a.instanceGoal(id)
 	_, hasServer := g.Server(a.cfg.Node)
 	facts, secret := seen[id].Facts, a.secrets.Of(g)
-	if a.outside.NoTracking || !assigned || secret.Version == 0 || !positions.Applies(&g, facts) || g.Kind == fleet.KindSentinel && hasServer {
+	besideServer := g.Kind == fleet.KindSentinel && hasServer
+	if a.outside.NoTracking || !assigned || secret.Version == 0 || !positions.Applies(&g, facts) || besideServer {
 		return positions.Input{}, false
 	}
 	in := positions.Input{Goal: g, Via: a.observer.Via(g), Password: secret.Shown, Facts: facts}

@@ -65,8 +65,10 @@ func (a *agent) watchStalledFailovers(ctx context.Context, seen map[fleet.Instan
 }
 
 func needsStallWatch(master redis.Instance) bool {
-	return master.Down() || master.Has("failover_in_progress") || master.Has("master") && !master.ReportsMaster ||
-		master.LastAnswer > max(silentAfter, master.DownAfter-silentAfter) || master.FailoverTimeout == switchover.RetryTimeout
+	demoted := master.Has("master") && !master.ReportsMaster
+	silent := master.LastAnswer > max(silentAfter, master.DownAfter-silentAfter)
+	return master.Down() || master.Has("failover_in_progress") || demoted || silent ||
+		master.FailoverTimeout == switchover.RetryTimeout
 }
 
 // stallWatch applies the remedies of switchover.Stalled to one sentinel.

@@ -77,7 +77,8 @@ func (t Target) acceptedAdmin(ctx context.Context, stored []string) fleet.Purpos
 
 // resetReplica empties a cluster's replica. Without internal users, the agent's usual login may lack FLUSHALL.
 func (t Target) resetReplica(ctx context.Context) error {
-	if t.Network.Admin = t.acceptedAdmin(ctx, nil); t.Network.Admin != "" {
+	t.Network.Admin = t.acceptedAdmin(ctx, nil)
+	if t.Network.Admin != "" {
 		t.Redis = t.Network.Server(t.Goal.Addr, t.Password.Reveal())
 		defer t.Redis.Close()
 	}

@@ -75,7 +75,9 @@ func (a *Applier) setConfig(ctx context.Context, s converge.Step, t Target) erro
 				// client-output-buffer-limit that the spec omits.
 				want = cmp.Or(normalized[name].Value, liveValue(config[name]))
 			}
-			if got, known := live[name]; known && asked && (got == want || got == normalized[name].Value || got != "" && got == normalized[name].Cut) {
+			got, known := live[name]
+			same := got == want || got == normalized[name].Value || got != "" && got == normalized[name].Cut
+			if known && asked && same {
 				continue
 			}
 			if err := a.checkLiveSetting(t, name, want); err != nil {

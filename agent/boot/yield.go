@@ -75,7 +75,7 @@ func (n nodeState) awaitSwitchover(ctx context.Context, o Options, network redis
 	}
 	server := network.Server(n.instance.Addr, n.password.Reveal())
 	defer func() { _ = server.Close() }()
-	asked := ctx
+	outer := ctx
 	ctx, cancel := context.WithTimeout(ctx, o.Wait)
 	defer cancel()
 	if n.instance.Cluster != nil {
@@ -86,11 +86,11 @@ func (n nodeState) awaitSwitchover(ctx context.Context, o Options, network redis
 			return "its site is fenced, so no server takes over", nil
 		}
 	}
-	reports, waited, hadExtra := agentRuns(ctx, o.network(), o.Config.HTTP), false, false
+	hasAgent, waited, hadExtra := agentRuns(ctx, o.network(), o.Config.HTTP), false, false
 	demotionDeadline := time.Now().Add(yieldDemotionWait)
 	var last redis.Info
 	defer func() {
-		if err := n.recordStop(asked, o, network, last); err != nil && result != "" {
+		if err := n.recordStop(outer, o, network, last); err != nil && result != "" {
 			result += fmt.Sprintf("; start the master before it, or it may be promoted without the last writes (%v)", err)
 		}
 	}()
@@ -104,28 +104,29 @@ func (n nodeState) awaitSwitchover(ctx context.Context, o Options, network redis
 			demotionDeadline = time.Now().Add(yieldDemotionWait)
 		}
 		hadExtra = hadExtra || hasExtraReplica(in)
+		decidesAtOnce := n.instance.Cluster == nil && !waited
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			return "it has already exited", nil
-		case err != nil && ctx.Err() == nil && (!reports || errors.Is(err, redis.ErrAuth)): // otherwise retry: the server may be busy
+		case err != nil && ctx.Err() == nil && (!hasAgent || errors.Is(err, redis.ErrAuth)): // otherwise retry: the server may be busy
 			return "it is not responding: " + err.Error(), nil
 		case err == nil && in.Role != fleet.RoleMaster:
 			if waited {
 				time.Sleep(yieldStopDelay)
 			}
-			if n.instance.Synchronous > 0 && reports {
+			if n.instance.Synchronous > 0 && hasAgent {
 				in.Master = awaitRemoval(ctx, server, n.instance, o.Config.Node)
 			} else if hadExtra {
 				awaitExtraReplica(ctx, network.Server(in.Master, n.password.Reveal()))
 			}
 			return fmt.Sprintf("it is a replica of %s", in.Master), nil
-		case err == nil && !followed && (n.instance.Cluster == nil && !waited || time.Now().After(demotionDeadline)):
+		case err == nil && !followed && (decidesAtOnce || time.Now().After(demotionDeadline)):
 			return "", fmt.Errorf("%w and has no connected replica", ErrNotYielded)
-		case err == nil && !reports:
+		case err == nil && !hasAgent:
 			return "", fmt.Errorf("%w, and no agent is running here to notify a coordinator", ErrNotYielded)
 		}
 		if ctxtime.Sleep(ctx, yieldPoll) != nil {
-			if asked.Err() != nil {
+			if outer.Err() != nil {
 				return "", fmt.Errorf("%w, and the wait was canceled", ErrNotYielded)
 			}
 			return "", fmt.Errorf("%w after %s: no coordinator completed a switchover", ErrNotYielded, o.Wait)

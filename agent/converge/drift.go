@@ -34,8 +34,8 @@ type Drift struct {
 // Drifted returns the drifted settings. Under on_drift = "revert", Left explains why a setting is
 // not reverted. Differences do not count as drift while a change or rollout is pending.
 func Drifted(g *fleet.InstanceGoal, in Instance) []fleet.Drifted {
-	if g.Seed != nil || g.Assigned != fleet.Running || g.Settings > in.Memory.Settings || g.Restart > in.Memory.Restarted ||
-		in.Sentinel != nil && len(planSentinelChanges(g, in)) > 0 {
+	rolloutPending := g.Settings > in.Memory.Settings || g.Restart > in.Memory.Restarted
+	if g.Seed != nil || g.Assigned != fleet.Running || rolloutPending || in.Sentinel != nil && len(planSentinelChanges(g, in)) > 0 {
 		return nil
 	}
 	var out []fleet.Drifted

@@ -37,8 +37,9 @@ func planMaintenance(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 	}
 	// Otherwise a full sync may follow, which would discard the new AOF.
 	keepsData := r.Role == fleet.RoleMaster || r.LinkUp || in.Memory.Resumed || g.Synchronous > 0 && in.Memory.LoadedRDB
+	fromSnapshot := in.Memory.LoadedRDB || in.Disk.PassedOver
 	switch wants := g.Config.Persistent(); {
-	case wants && !r.AOF && (in.Memory.LoadedRDB || in.Disk.PassedOver) && keepsData:
+	case wants && !r.AOF && fromSnapshot && keepsData:
 		add(EnableAOF, "AOF was disabled to start from the snapshot, or to recreate its files")
 	case !wants && in.Memory.LoadedAOF:
 		add(DisableAOF, "its data is loaded, and the spec disables the append-only file")

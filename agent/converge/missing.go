@@ -32,7 +32,8 @@ func dataIsMissing(g *fleet.InstanceGoal, in Instance) bool {
 		return (a.Running || a.Unavailable) && slices.ContainsFunc(in.Servers, silent) // it may predate the loss
 	})
 	return copies.Own().Blank && copies.AllBlank() && !slices.ContainsFunc(in.Servers, func(s fence.ServerView) bool {
-		return s.Answered && (s.Keys > 0 || s.Role == fleet.RoleMaster || !s.Loading && s.LinkDownFor >= 0)
+		hasSynced := !s.Loading && s.LinkDownFor >= 0
+		return s.Answered && (s.Keys > 0 || s.Role == fleet.RoleMaster || hasSynced)
 	})
 }
 

@@ -39,7 +39,8 @@ func planPasswords(g *fleet.InstanceGoal, in Instance, others []Step) []Step {
 	}
 	// A server that has locked its agent out may have saved the password that was set manually.
 	lockedOut := in.Passwords.Refused && g.Kind == fleet.KindRedis && (g.Settings > in.Memory.Settings || g.OnDrift == fleet.OnDriftRevert)
-	if in.Passwords.Changed == 0 && !lockedOut || g.Assigned != fleet.Running || blockedReason(g, in) != "" || unmoved(g, in) {
+	untouched := in.Passwords.Changed == 0 && !lockedOut
+	if untouched || g.Assigned != fleet.Running || blockedReason(g, in) != "" || unmoved(g, in) {
 		return nil
 	}
 	if in.Passwords.RewriteDue {
@@ -49,7 +50,8 @@ func planPasswords(g *fleet.InstanceGoal, in Instance, others []Step) []Step {
 	if in.Unit.State == fleet.UnitActive {
 		ends := slices.ContainsFunc(others, func(s Step) bool { return s.Kind == Restart || s.Kind == EndStranded })
 		listens := answers(g.Kind, in) && !in.Passwords.LoadsDeniedWrites || in.Passwords.Refused
-		due = (due || in.Passwords.SetBack || in.Memory.PasswordsOf != in.Unit.Invocation) && listens && !ends && !in.Passwords.FailsOver
+		mayDiffer := due || in.Passwords.SetBack || in.Memory.PasswordsOf != in.Unit.Invocation
+		due = mayDiffer && listens && !ends && !in.Passwords.FailsOver
 	} else { // a sentinel can start from its file without the agent
 		due = due && len(others) == 0 && in.Unit.State != fleet.UnitActivating
 	}

@@ -36,7 +36,8 @@ func (k Skips) BaselineOf(runID string) int64 {
 
 // Explained returns k with the details of a poll. A master's baseline is not stored, because its clients change it.
 func (k Skips) Explained(r *Redis, runID string, baseline int64, cause string) Skips {
-	if k.Cause = cmp.Or(cause, k.Cause); !k.Lacking {
+	k.Cause = cmp.Or(cause, k.Cause)
+	if !k.Lacking {
 		k.Cause = ""
 	}
 	switch {

@@ -169,8 +169,10 @@ func (s Step) Stale(now time.Time) bool {
 // SameStart reports whether the files prepared for s also suit now, so that a slow disk need not be
 // written again.
 func (s Step) SameStart(now Step) bool {
-	return s.Kind == now.Kind && s.Follow == now.Follow && s.Priority == now.Priority && (s.SnapshotFirst || !now.SnapshotFirst) && s.AOFFirst == now.AOFFirst &&
-		s.Site.Memory.Site == now.Site.Memory.Site && now.GaveUp == GaveUp{} && !now.Quick && sameNodes(s.Nodes, now.Nodes)
+	sameRole := s.Kind == now.Kind && s.Follow == now.Follow && s.Priority == now.Priority
+	sameSource := (s.SnapshotFirst || !now.SnapshotFirst) && s.AOFFirst == now.AOFFirst
+	sameSite := s.Site.Memory.Site == now.Site.Memory.Site
+	return sameRole && sameSource && sameSite && now.GaveUp == GaveUp{} && !now.Quick && sameNodes(s.Nodes, now.Nodes)
 }
 
 // Outcome is the result of Plan: the ordered steps, and the reason and any fence rule for each

@@ -31,8 +31,9 @@ func Stranded(g *fleet.InstanceGoal, in Instance) bool {
 		return false
 	}
 	return !in.Redis.DiskError && slices.ContainsFunc(in.Servers, func(s fence.ServerView) bool {
-		return s.Answered && s.Role == fleet.RoleMaster && !s.Loading && (s.Keys > 0 || !in.Memory.HadData) &&
-			s.Addr == named && s.Addr != in.Redis.Master
+		serves := s.Answered && s.Role == fleet.RoleMaster && !s.Loading
+		wipesNothing := s.Keys > 0 || !in.Memory.HadData
+		return serves && wipesNothing && s.Addr == named && s.Addr != in.Redis.Master
 	})
 }
 

@@ -201,7 +201,8 @@ func keepsAccess(rules []string, live redis.ListedUser) bool {
 		listed = append(listed, cmp.Or(aliases[rule], rule))
 	}
 	stored := redis.ParseUser(live.Name, strings.Join(listed, " "))
-	return slices.Contains(rules, "on") && stored.NoPass == live.NoPass && slices.Equal(stored.Hashes, live.Hashes) &&
+	samePasswords := stored.NoPass == live.NoPass && slices.Equal(stored.Hashes, live.Hashes)
+	return slices.Contains(rules, "on") && samePasswords &&
 		(slices.Equal(stored.Rules(), allPermissions()) || !slices.Equal(live.Rules(), allPermissions()))
 }
 

@@ -17,7 +17,8 @@ func (r *Reader) ReportFailedWrite(ctx context.Context, g fleet.InstanceGoal, s 
 		return
 	}
 	exited := in.lastPID
-	if in.lastPID = unit.PID; exited == 0 {
+	in.lastPID = unit.PID
+	if exited == 0 {
 		return
 	}
 	if f, found := failures.Fatal(string(r.Read(ctx, g, 0)), exited); found {

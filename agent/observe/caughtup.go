@@ -64,9 +64,9 @@ func (o *Observer) lacksKeys(ctx context.Context, s *instanceState, info *redis.
 		return false
 	}
 	after, err := s.server.Observe(ctx) // bracket the master's offset, which moves under load
-	s.keys.lacking = s.keys.lacking ||
-		err == nil && master.Role == fleet.RoleMaster && master.ReplID == info.ReplID && after.ReplID == info.ReplID &&
-			info.Offset <= master.Offset && master.Offset <= after.Offset && 2*after.Keys < master.Keys
+	sameHistory := err == nil && master.Role == fleet.RoleMaster && master.ReplID == info.ReplID && after.ReplID == info.ReplID
+	samePosition := sameHistory && info.Offset <= master.Offset && master.Offset <= after.Offset
+	s.keys.lacking = s.keys.lacking || samePosition && 2*after.Keys < master.Keys
 	if !s.keys.lacking { // the replica lagged, if only by a hello: retry at the next poll
 		s.keys.comparedAt = time.Time{}
 	}

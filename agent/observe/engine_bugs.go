@@ -68,11 +68,15 @@ func (o *Observer) searchStreams(ctx context.Context, g fleet.InstanceGoal, stat
 	found, next, err := s.server.FindIdempotentStream(ctx, s.at)
 	if err != nil {
 		s.close()
-	} else if s.at = next; next == (redis.ScanPosition{}) {
-		_ = s.server.Close()
-		s.server = nil
+	} else {
+		s.at = next
+		if next == (redis.ScanPosition{}) {
+			_ = s.server.Close()
+			s.server = nil
+		}
 	}
-	if s.ended = o.Now(); found {
+	s.ended = o.Now()
+	if found {
 		s.close()
 	}
 	return found

@@ -47,9 +47,11 @@ func (ro *round) keepFiles(ctx context.Context) {
 		aof := ro.record.Samples[n-1].AOF
 		now.Files = fmt.Sprint(aof.Created, aof.Seq, ro.info.LastSave)
 	}
-	risk := !ro.current || ro.relinks || ro.last.Master && (ro.paused || ro.disputed() || len(ro.last.Unlinked) > 0)
+	mayBeReplaced := ro.last.Master && (ro.paused || ro.disputed() || len(ro.last.Unlinked) > 0)
+	risk := !ro.current || ro.relinks || mayBeReplaced
 	note, held := ro.held()
-	if held && ro.live && !ro.unnamed && (!risk || ro.last.Master && note.Files != now.Files) {
+	rewritten := ro.last.Master && note.Files != now.Files
+	if held && ro.live && !ro.unnamed && (!risk || rewritten) {
 		held = !ro.do(ctx, LabelKeep, func(context.Context) error { return kept.Discard(ro.dir) })
 	}
 	if !held && ro.live && !ro.unnamed && risk && ro.last.Data {

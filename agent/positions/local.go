@@ -28,8 +28,9 @@ const UnknownBoot = "unknown"
 
 // Applies reports whether an instance's group has copies to choose between.
 func Applies(g *fleet.InstanceGoal, in converge.Instance) bool {
-	return len(g.Servers) > 1 && (g.Monitor != nil || g.Cluster != nil) && g.Assigned == fleet.Running && !in.Detached() &&
-		(in.Identity == "" || in.Identity == g.GroupID)
+	failsOver := len(g.Servers) > 1 && (g.Monitor != nil || g.Cluster != nil)
+	ownDirectory := in.Identity == "" || in.Identity == g.GroupID
+	return failsOver && g.Assigned == fleet.Running && !in.Detached() && ownDirectory
 }
 
 // Local is what a node has stored about one group.

@@ -124,8 +124,9 @@ func (ro *round) observeServer(ctx context.Context, info redis.Info) {
 	a := &ro.last
 	a.Master, a.Running, a.Eligible, a.Data = master, true, eligible, info.Keys > 0
 	a.Skipped = !master && facts.Memory.Skips.Lacking
-	a.Unavailable = !master && (ro.goal.Drained || facts.Redis != nil && facts.Redis.AwaitsModules ||
-		info.ReplicaPriority == 0 && !facts.Memory.RaisePriority && !ro.paused)
+	awaitsModules := facts.Redis != nil && facts.Redis.AwaitsModules
+	barredByOperator := info.ReplicaPriority == 0 && !facts.Memory.RaisePriority && !ro.paused
+	a.Unavailable = !master && (ro.goal.Drained || awaitsModules || barredByOperator)
 	for _, m := range ro.goal.Servers {
 		isLinked := func(r redis.Replica) bool {
 			return r.Addr == m.Addr && r.State == redis.Online && r.Silence <= silentAfter
@@ -141,7 +142,8 @@ func (ro *round) compareWithLast(info redis.Info) {
 	was, now := ro.info, time.Now()
 	same, unlinked := info.RunID == was.RunID, info.Role == fleet.RoleReplica && !info.LinkUp
 	ro.paused = same && now.Sub(ro.repliedAt) > pausedAfter
-	ro.emptied = same && unlinked && (ro.emptied || was.Keys > 0 && info.Keys == 0 && info.Offset == was.Offset)
+	keysVanished := was.Keys > 0 && info.Keys == 0 && info.Offset == was.Offset
+	ro.emptied = same && unlinked && (ro.emptied || keysVanished)
 	if info.Offset != was.Offset && !ro.paused {
 		ro.advancedAt = now
 	}
@@ -167,7 +169,10 @@ func (ro *round) linked(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	reply, err := master.Progress(ctx)
-	return err == nil && reply.ReplID == ro.info.ReplID && (ro.paused || reply.Offset == ro.info.Offset && !ro.disputed())
+	if err != nil || reply.ReplID != ro.info.ReplID {
+		return false
+	}
+	return ro.paused || reply.Offset == ro.info.Offset && !ro.disputed()
 }
 
 // master returns the server's master, or the server if it is one.
@@ -198,8 +203,10 @@ func (ro *round) sample(ctx context.Context, replID string) newest.Position {
 	s := newest.Sample{Position: r.Live(replID, info.Offset, counters, now)}
 	unwritten := info.AOF && !info.AOFOK // the files do not have this position, and the last sample is a lower bound
 	// In a synchronous group, a gap of a few seconds must show that no agent was running.
-	due := r.Due(s.Position, counters, now) || ro.goal.Synchronous > 0 && (master || info.LinkUp) && now.Unix() != r.Taken
-	if unwritten || !confirmed && !due && r.Master == master && r.RunID == info.RunID {
+	everySecond := ro.goal.Synchronous > 0 && (master || info.LinkUp)
+	due := r.Due(s.Position, counters, now) || everySecond && now.Unix() != r.Taken
+	unchanged := !confirmed && !due && r.Master == master && r.RunID == info.RunID
+	if unwritten || unchanged {
 		return s.Position
 	}
 	dir, names := ro.dir, rdb.DefaultNames()

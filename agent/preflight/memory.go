@@ -60,7 +60,7 @@ func checkMemory(in *Input, total int64) Finding {
 		return fail(lower, "%s, %s", asked, have)
 	case len(unbound) > 0:
 		return warn("set maxmemory in [group.config] to less than half of the node's memory",
-			"%s may grow without bound: no maxmemory; %s", strings.Join(unbound, " and "), have)
+			"%s may grow without bound: no maxmemory; %s", text.List(unbound), have)
 	case 2*sum > total:
 		return warn(lower, "%s, %s: writes during a save or full sync can double a server's memory use (copy on write)", asked, have)
 	}

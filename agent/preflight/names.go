@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // nameFact is the result of resolving an announced host name.
@@ -79,7 +81,7 @@ func checkHostNames(in *Input, facts []nameFact) Finding {
 		case f.err != nil:
 			bad = append(bad, fmt.Sprintf("%s (of %s): %v", f.name, f.node, f.err))
 		case !onlyAddress(f.found, f.want):
-			bad = append(bad, fmt.Sprintf("%s resolves to %s here, but %s is at %s", f.name, strings.Join(f.found, " and "), f.node, f.want))
+			bad = append(bad, fmt.Sprintf("%s resolves to %s here, but %s is at %s", f.name, text.List(f.found), f.node, f.want))
 		case f.took > slowName:
 			slow = append(slow, fmt.Sprintf("%s took %v", f.name, f.took.Round(time.Millisecond)))
 		default:

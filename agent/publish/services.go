@@ -35,7 +35,8 @@ func (p *Publisher) writeServices(ctx context.Context, want []Service) error {
 	for _, s := range want {
 		keep[s.ID] = true
 		old, known := p.registered[s.ID]
-		if known && !old.Renewed.Before(p.renewed) && sameService(old, s.Service) || !known && !s.Serves {
+		upToDate := known && !old.Renewed.Before(p.renewed) && sameService(old, s.Service)
+		if upToDate || !known && !s.Serves {
 			continue
 		}
 		s.Renewed = p.Now()

@@ -6,5 +6,7 @@ import "github.com/redfleet/redfleet/internal/fleet"
 // Goals do not mention users, so a changed secret without any is fetched once, when Consul is known
 // to be reachable.
 func (c *Cache) secretIncomplete(g fleet.InstanceGoal, s groupSecret) bool {
-	return s.TLS == nil && g.TLS.Certified() || s.onDisk && s.Users == nil && s.Changed > 0 && c.ConsulAnswers()
+	lacksTLS := s.TLS == nil && g.TLS.Certified()
+	mayLackUsers := s.onDisk && s.Users == nil && s.Changed > 0
+	return lacksTLS || mayLackUsers && c.ConsulAnswers()
 }

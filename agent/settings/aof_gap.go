@@ -28,7 +28,8 @@ func (k *Checker) checkAOFGap(g fleet.InstanceGoal, s *observe.Seen) {
 		promoted := info.Role == fleet.RoleMaster && info.SecondOffset > 0 // and no longer shows how it synced
 		*gap = aofGap{runID: info.RunID, suspected: promoted}
 	}
-	if gap.suspected = info.AOF && (gap.suspected || info.BufferedSync); !gap.suspected {
+	gap.suspected = info.AOF && (gap.suspected || info.BufferedSync)
+	if !gap.suspected {
 		return
 	}
 	reused, err := rdb.BaseIsSnapshot(apply.Dir(k.DataDir, g.ID), rdb.DefaultNames())

@@ -13,7 +13,8 @@ import (
 // announceZone keeps a server's availability-zone equal to the zone in its goal.
 func (k *Checker) announceZone(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	server, _ := k.Observer.Connections(g.ID)
-	if g.Zone == "" && !s.Facts.Memory.AnnouncesZone || server == nil || s.Info == nil || s.Unmoved || s.Facts.Identity != g.GroupID {
+	noZone := g.Zone == "" && !s.Facts.Memory.AnnouncesZone
+	if noZone || server == nil || s.Info == nil || s.Unmoved || s.Facts.Identity != g.GroupID {
 		return
 	}
 	changed, err := k.Applier.AnnounceZone(ctx, apply.Target{Goal: g, Redis: server}, &s.Facts.Memory)

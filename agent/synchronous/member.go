@@ -160,7 +160,8 @@ func (m *Member) logFailure(ctx context.Context, err error) {
 func (m *Member) poll(ctx context.Context, in *Input) (acted bool, err error) {
 	self, peers, running := m.group.poll(ctx)
 	stalled := m.silent
-	if m.silent = !running; m.silent { // the main loop reports why
+	m.silent = !running
+	if m.silent { // the main loop reports why
 		m.group.announce(false)
 		m.workingAt = time.Now()
 		return false, nil

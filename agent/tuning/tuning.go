@@ -95,7 +95,8 @@ func (s *State) Next(g *fleet.InstanceGoal, in *redis.Info, hasAOF bool, host Ho
 		*s = State{runID: in.RunID}
 	}
 	linked := in.LinkUp || in.OnlineReplicas() > 0
-	if s.joined = s.joined || linked || in.SyncInProgress; in.Loading && !s.joined {
+	s.joined = s.joined || linked || in.SyncInProgress
+	if in.Loading && !s.joined {
 		s.loadTime = in.Uptime
 	}
 	settled := linked && hasAOF && in.OnlineReplicas() == len(in.Replicas) || len(g.Servers) == 1

@@ -66,7 +66,8 @@ func (p Pair) sign(template *x509.Certificate) Pair {
 	errtest.Must(p.t, err)
 	created.cert, err = x509.ParseCertificate(der)
 	errtest.Must(p.t, err)
-	if created.Chain = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})); !p.root {
+	created.Chain = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+	if !p.root {
 		created.Chain += p.Chain
 	}
 	der, err = x509.MarshalECPrivateKey(key)
