@@ -122,7 +122,8 @@ func (svc *Service) SampleMasters(ctx context.Context) error {
 // collectMetrics gathers the samples for a scrape.
 func (svc *Service) collectMetrics(ctx context.Context, out metrics.Samples) {
 	out = out.With("fleet", svc.Config.Fleet, "node", svc.Config.Node)
-	out.With("version", svc.Version, "goversion", runtime.Version()).Gauge("redfleet_agent_build_info", "Always 1; the labels identify the running binary.", 1)
+	out.With("version", svc.Version, "goversion", runtime.Version()).
+		Gauge("redfleet_agent_build_info", "Always 1; the labels identify the running binary.", 1)
 	out.Flag("redfleet_agent_consul_up",
 		"1 while the agent can read its goal in Consul. A connection that hangs without an error can go unnoticed for 10 minutes.", svc.consulUp.Load())
 	if polled := svc.polledAt.Load(); polled != 0 {

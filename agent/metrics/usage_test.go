@@ -203,7 +203,8 @@ func TestFetch(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	stuck := serve(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { cancel(); <-r.Context().Done() }))
-	if _, err := FetchUsageVia(t.Context(), nil, serve(http.NotFoundHandler()), ""); err == nil || !strings.Contains(err.Error(), "status 404") {
+	noRoute := serve(http.NotFoundHandler())
+	if _, err := FetchUsageVia(t.Context(), nil, noRoute, ""); err == nil || !strings.Contains(err.Error(), "status 404") {
 		t.Errorf("an agent without the route: %v", err)
 	}
 	if _, err := FetchUsageVia(ctx, nil, stuck, ""); err == nil || !strings.Contains(err.Error(), "no response") {

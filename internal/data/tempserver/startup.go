@@ -118,7 +118,8 @@ func withLoadedIn(ctx context.Context, e engine.Engine, files Files, parent stri
 func startFrom(ctx context.Context, e engine.Engine, d *Dir, files Files) (*Server, error) {
 	s := &Server{Engine: e, dir: d, head: files.Head()}
 	if free := freeMemory(os.DirFS("/")); s.head.UsedMem > free {
-		return nil, fmt.Errorf("%w: it needs %s of memory, and %s is available", ErrNoSpace, text.Bytes(s.head.UsedMem), text.Bytes(max(free, 0)))
+		return nil, fmt.Errorf("%w: it needs %s of memory, and %s is available",
+			ErrNoSpace, text.Bytes(s.head.UsedMem), text.Bytes(max(free, 0)))
 	}
 	if files.Base != "" && !isSnapshot(files.Base) {
 		files = Files{Increments: files.all()}
