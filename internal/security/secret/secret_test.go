@@ -221,7 +221,7 @@ func TestReadPrivateHasALimit(t *testing.T) {
 	t.Parallel()
 	for size, ok := range map[int]bool{64 << 10: true, 64<<10 + 1: false} {
 		path := filepath.Join(t.TempDir(), "secret")
-		errtest.Must(t, os.WriteFile(path, make([]byte, size), 0o600))
+		errtest.Must(t, os.WriteFile(path, []byte(strings.Repeat("x", size)), 0o600))
 		if _, err := ReadPrivate(path); (err == nil) != ok {
 			t.Errorf("%d bytes: %v", size, err)
 		}
