@@ -128,7 +128,7 @@ func (f *fixture) start(hook effect.Hook) {
 	})
 }
 
-func (f *fixture) world() fleet.State {
+func (f *fixture) loadState() fleet.State {
 	f.t.Helper()
 	state, err := records.LoadState(f.t.Context(), f.client, "shop", time.Now(), false)
 	errtest.Must(f.t, err)
@@ -147,7 +147,7 @@ func (f *fixture) waitFor(what string, ok func() bool) {
 
 // formed reports whether all groups exist and every node has a committed goal that includes them.
 func (f *fixture) formed(groups, nodes int) bool {
-	state := f.world()
+	state := f.loadState()
 	if len(state.Groups) != groups || len(state.Goals) != nodes || state.Control == nil {
 		return false
 	}
@@ -214,7 +214,7 @@ func TestLostAnswers(t *testing.T) {
 				return nil
 			})
 			f.waitFor("the group formed", func() bool { return f.formed(1, 70) })
-			state := f.world()
+			state := f.loadState()
 			for node, g := range state.Goals {
 				if g.Instances[0].GroupID != state.Groups["g0"].ID {
 					t.Errorf("the goal of %s is of another decision", node)
@@ -265,7 +265,7 @@ func TestAStalePlanIsNotWritten(t *testing.T) {
 		return nil
 	})
 	errtest.Must(t, err)
-	if state := f.world(); len(state.Goals) != 1 || len(state.Groups) != 0 || state.Control.Committed != 2 {
+	if state := f.loadState(); len(state.Goals) != 1 || len(state.Groups) != 0 || state.Control.Committed != 2 {
 		t.Errorf("goals %v, groups %v, control %+v", state.Goals, state.Groups, state.Control)
 	}
 }

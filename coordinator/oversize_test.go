@@ -26,7 +26,7 @@ func (f *fixture) putRecord(key string, record any) {
 func (f *fixture) laterOperationEnds(id string) {
 	f.t.Helper()
 	f.putRecord(f.keys.Operation(id), operation.New(id, "test", time.Now(), fleet.OperationPurge, []string{"removed"}))
-	f.waitFor("a later operation ends", func() bool { return f.world().Operations[id].Phase == fleet.OperationDone })
+	f.waitFor("a later operation ends", func() bool { return f.loadState().Operations[id].Phase == fleet.OperationDone })
 }
 
 // serving starts a coordinator with two groups whose agents support users, and marks the groups as serving.
@@ -36,7 +36,7 @@ func serving(t *testing.T) (*fixture, fleet.SpecRecord) {
 	f.apply(rec)
 	f.start(nil)
 	f.waitFor("the groups are formed", func() bool { return f.formed(2, 2) })
-	for name, g := range f.world().Groups {
+	for name, g := range f.loadState().Groups {
 		g.Phase = fleet.PhaseServing
 		f.putRecord(f.keys.Group(name), g)
 	}
@@ -56,8 +56,8 @@ func TestOversizedStepHalts(t *testing.T) {
 	op := operation.New("r1", "test", time.Now(), fleet.OperationRollout, []string{"g0"})
 	op.Before, op.Rollout = []fleet.GroupSpec{{Name: "g0", Config: largeConfig(200)}}, fleet.Rollout{Deadline: fleet.Duration(time.Hour)}
 	f.putRecord(f.keys.Operation(op.ID), op)
-	f.waitFor("the rollout halts", func() bool { return f.world().Operations[op.ID].Halted })
-	if waits := f.world().Operations[op.ID].Waits; !strings.Contains(waits, "too large for Consul") || !strings.Contains(waits, shrinkAdvice) {
+	f.waitFor("the rollout halts", func() bool { return f.loadState().Operations[op.ID].Halted })
+	if waits := f.loadState().Operations[op.ID].Waits; !strings.Contains(waits, "too large for Consul") || !strings.Contains(waits, shrinkAdvice) {
 		t.Errorf("it reports %q", waits)
 	}
 	f.laterOperationEnds("r2")
@@ -67,12 +67,12 @@ func TestOversizedGoalBlocksOnlyItsGroup(t *testing.T) {
 	t.Parallel()
 	f, rec := serving(t)
 	settings := func(group string, kib int) {
-		g := f.world().Groups[group]
+		g := f.loadState().Groups[group]
 		g.Settings = &fleet.Settings{Change: kib, Config: largeConfig(kib)}
 		f.putRecord(f.keys.Group(group), g)
 	}
 	has := func(group string, kib int) func() bool {
-		return func() bool { return f.world().InstanceGoal("n1", group, fleet.KindRedis).Settings == kib }
+		return func() bool { return f.loadState().InstanceGoal("n1", group, fleet.KindRedis).Settings == kib }
 	}
 	settings("g0", 200)
 	f.waitFor("the first group has its directives", has("g0", 200))
@@ -81,14 +81,14 @@ func TestOversizedGoalBlocksOnlyItsGroup(t *testing.T) {
 	op.Phase = fleet.OperationAccepting
 	f.putRecord(f.keys.Operation(op.ID), op)
 	f.waitFor("the operation of the second group halts", func() bool {
-		return strings.Contains(f.world().Operations[op.ID].Waits, "halted: with group g1, the goal of node n0 would be too large")
+		return strings.Contains(f.loadState().Operations[op.ID].Waits, "halted: with group g1, the goal of node n0 would be too large")
 	})
 	f.laterOperationEnds("r2")
 	rec.Spec.Groups = groups(3, 2)
 	f.apply(rec)
 	f.waitFor("a third group is formed", func() bool { return f.formed(3, 2) })
 	if n := f.events("changes to group g1 are not applied"); n != 1 || !has("g1", 0)() {
-		t.Errorf("%d events, and the goal is %d bytes", n, encodedSize(f.world().Goals["n1"]))
+		t.Errorf("%d events, and the goal is %d bytes", n, encodedSize(f.loadState().Goals["n1"]))
 	}
 	settings("g1", 100)
 	f.waitFor("smaller directives are applied", has("g1", 100))

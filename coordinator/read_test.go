@@ -90,7 +90,7 @@ func TestRestIsTheWhole(t *testing.T) {
 	for name, change := range map[string]func(t *testing.T, f *fixture, wr *writer, session string){
 		"nothing": func(*testing.T, *fixture, *writer, string) {},
 		"a report has new content": func(_ *testing.T, f *fixture, _ *writer, session string) {
-			r := f.world().Reports["n2"].Report
+			r := f.loadState().Reports["n2"].Report
 			r.Problem = "new"
 			f.reports("n2", session, r, true)
 		},
@@ -119,7 +119,7 @@ func TestRestIsTheWhole(t *testing.T) {
 			wr.expedite(time.Minute)
 		},
 		"an agent that Consul misses gives a sign of life": func(_ *testing.T, f *fixture, wr *writer, session string) {
-			state := f.world()
+			state := f.loadState()
 			state.Silent = map[string]fleet.MissedCheck{fleet.QualifiedID("n1", assesstest.ServerID()): {Why: "is lost", Index: 1 << 40}}
 			wr.source.Mirror.Expect(state)
 			r := state.Reports["n1"].Report
@@ -178,7 +178,7 @@ func TestSignsOfLifeWakeNobody(t *testing.T) {
 			}
 		}
 		before := consul.IndexOf(entries(), f.keys.Report("n1"))
-		r := f.world().Reports["n1"].Report
+		r := f.loadState().Reports["n1"].Report
 		r.At = r.At.Add(time.Minute)
 		f.reports("n1", session, r, false)
 		select {

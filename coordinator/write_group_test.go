@@ -34,7 +34,7 @@ func TestWritesOfAWholeNewGroup(t *testing.T) {
 		}
 		return wr.write(ctx, state, create("g0"))
 	})
-	created := f.world().Groups
+	created := f.loadState().Groups
 	if g := created["g0"]; len(created) != 1 || !slices.Equal(fleet.UserNames(g.UserList.Users), []string{"shop"}) || !slices.Equal(g.KeyNodes, []string{"n2"}) {
 		t.Errorf("the groups are %+v", created)
 	}

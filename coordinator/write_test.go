@@ -126,7 +126,7 @@ func TestWritesOfAnAdoption(t *testing.T) {
 		}
 		write()
 		f.leads(func(ctx context.Context, wr *writer) error {
-			state := f.world()
+			state := f.loadState()
 			wr.beginPass(f.entries(), state)
 			if op.Paused = paused; paused != "" {
 				write()
@@ -153,9 +153,9 @@ func TestWritesOfAnElection(t *testing.T) {
 	f := newFixture(t, 1)
 	f.apply(fleet.SpecRecord{})
 	f.leads(func(ctx context.Context, wr *writer) error {
-		return wr.write(ctx, f.world(), elected)
+		return wr.write(ctx, f.loadState(), elected)
 	})
-	if state := f.world(); len(state.Groups) != 2 || f.value(f.keys.Secret("g0")) == "" || f.events("elected") != 1 || f.events("corrected") != 1 {
+	if state := f.loadState(); len(state.Groups) != 2 || f.value(f.keys.Secret("g0")) == "" || f.events("elected") != 1 || f.events("corrected") != 1 {
 		t.Errorf("the groups are %v; reported %d and %d times", state.Groups, f.events("elected"), f.events("corrected"))
 	}
 
@@ -169,7 +169,7 @@ func TestWritesOfAnElection(t *testing.T) {
 		}
 		return nil
 	})
-	if state := f.world(); len(state.Groups) > 0 {
+	if state := f.loadState(); len(state.Groups) > 0 {
 		t.Errorf("the groups are %v", state.Groups)
 	}
 }
@@ -252,7 +252,7 @@ func TestWritesOfPhasesLeaveTheCommit(t *testing.T) {
 			t.Errorf("after two transactions: written %d at %s, control %d", wr.writtenIndex, wr.wroteAt, wr.controlIndex)
 		}
 		before := wr.writtenIndex
-		if err := wr.write(ctx, f.world(), plan.Plan{Update: []fleet.Group{{Format: fleet.Format, Name: "g", ID: "g", Phase: fleet.PhaseVerifying}}}); err != nil {
+		if err := wr.write(ctx, f.loadState(), plan.Plan{Update: []fleet.Group{{Format: fleet.Format, Name: "g", ID: "g", Phase: fleet.PhaseVerifying}}}); err != nil {
 			return err
 		}
 		if wr.writtenIndex <= before {
@@ -260,7 +260,7 @@ func TestWritesOfPhasesLeaveTheCommit(t *testing.T) {
 		}
 		return nil
 	})
-	if state := f.world(); state.Control.Committed != 7 || len(state.Groups) != 1 {
+	if state := f.loadState(); state.Control.Committed != 7 || len(state.Groups) != 1 {
 		t.Errorf("control %+v, groups %v", state.Control, state.Groups)
 	}
 }
@@ -304,13 +304,13 @@ func TestAPlanUponGroupsThatAreGone(t *testing.T) {
 			}
 			return nil
 		})
-		if state := f.world(); state.Control.Committed != 1 {
+		if state := f.loadState(); state.Control.Committed != 1 {
 			t.Errorf("epoch %d is committed", state.Control.Committed)
 		}
 	}
 	t.Run("elected", func(t *testing.T) {
 		begun(t, func(ctx context.Context, f *fixture, wr *writer) error {
-			state, saved := f.world(), f.server.Snapshot()
+			state, saved := f.loadState(), f.server.Snapshot()
 			p := plan.Plan{Epoch: 2, Create: []fleet.Group{{Format: fleet.Format, Name: "g1", ID: "g1", CredentialsVersion: 1}},
 				Goals: []fleet.Goal{{Format: fleet.Format, Node: "n0", Epoch: 2}}}
 			if err := wr.writeDecisions(ctx, state, p); err != nil {
@@ -322,7 +322,7 @@ func TestAPlanUponGroupsThatAreGone(t *testing.T) {
 	})
 	t.Run("changed", func(t *testing.T) {
 		begun(t, func(ctx context.Context, f *fixture, wr *writer) error {
-			g, saved := f.world().Groups["g0"], f.server.Snapshot()
+			g, saved := f.loadState().Groups["g0"], f.server.Snapshot()
 			g.WhyWaiting, g.Phase = "", fleet.PhaseServing
 			b, err := records.Encode(g)
 			if err != nil {
@@ -339,7 +339,7 @@ func TestAPlanUponGroupsThatAreGone(t *testing.T) {
 	for name, key := range map[string]string{"the spec": keys.Spec(), "an operation": keys.Operation("r1")} {
 		t.Run(name, func(t *testing.T) {
 			begun(t, func(ctx context.Context, f *fixture, wr *writer) error {
-				state, saved := f.world(), f.server.Snapshot()
+				state, saved := f.loadState(), f.server.Snapshot()
 				f.put(key, []byte("{}"))
 				wr.beginPass(f.entries(), state)
 				f.server.Restore(saved)
@@ -364,7 +364,7 @@ func TestWritesOfALargePlan(t *testing.T) {
 		}
 		return err
 	})
-	if state := f.world(); len(state.Goals) != len(p.Goals) || state.Control.Committed != 1 {
+	if state := f.loadState(); len(state.Goals) != len(p.Goals) || state.Control.Committed != 1 {
 		t.Errorf("%d goals, and the control record %+v", len(state.Goals), state.Control)
 	}
 }
@@ -504,7 +504,7 @@ func TestWritesOfManyEvents(t *testing.T) {
 		}
 		return nil
 	})
-	if done := f.world().Operations[op.ID]; done.Phase != fleet.OperationDone || f.events("completed (operation r)") != len(op.Groups) {
+	if done := f.loadState().Operations[op.ID]; done.Phase != fleet.OperationDone || f.events("completed (operation r)") != len(op.Groups) {
 		t.Errorf("%d events tell of %d groups; the request is %+v", f.events("completed (operation r)"), len(op.Groups), done)
 	}
 }

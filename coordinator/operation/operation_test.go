@@ -54,8 +54,8 @@ func output(phases ...fleet.OperationPhase) map[fleet.OperationPhase]bool {
 
 var now = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// world builds a State from operations written as "id kind phase groups".
-func world(list ...string) fleet.State {
+// stateWith builds a State from operations written as "id kind phase groups".
+func stateWith(list ...string) fleet.State {
 	state := fleet.State{Now: now, Spec: &fleet.SpecRecord{}, Operations: map[string]fleet.Operation{}, Groups: map[string]fleet.Group{}}
 	for _, line := range list {
 		f := strings.Fields(line)
@@ -114,12 +114,12 @@ func TestNext(t *testing.T) {
 		"an unknown kind":                    {[]string{"a rotate made g"}, all, `a done this coordinator does not support operations of kind "rotate"`},
 		"an unknown phase":                   {[]string{"a toy three g"}, all, `a done this coordinator does not support phase "three"`},
 	} {
-		s, due := kinds(tc.announced).Next(world(tc.open...), operation.Options{})
+		s, due := kinds(tc.announced).Next(stateWith(tc.open...), operation.Options{})
 		if got := notify(s); got != tc.want || due != (tc.want != "") {
 			t.Errorf("%s: %q, want %q", name, got, tc.want)
 		}
 	}
-	if _, due := kinds(all).Next(fleet.State{Operations: world("a toy made g").Operations}, operation.Options{}); due {
+	if _, due := kinds(all).Next(fleet.State{Operations: stateWith("a toy made g").Operations}, operation.Options{}); due {
 		t.Error("without a spec there is a step")
 	}
 }
@@ -141,13 +141,13 @@ func TestRepairTakesOver(t *testing.T) {
 		"not from one that is paused":     {[]string{"a repairer one g paused", "c repairer made g"}, "a"},
 		"no other heir":                   {[]string{"a heir one g", "b toy one g", "c heir made g"}, "b"},
 	} {
-		state, k := world(tc.open...), kinds(output("made"))
+		state, k := stateWith(tc.open...), kinds(output("made"))
 		for s, due := k.Next(state, operation.Options{}); due && state.Operations["c"].Waits == ""; s, due = k.Next(state, operation.Options{}) {
 			if state.Operations[s.Operations[0].ID] = s.Operations[0]; s.Operations[0].ID == "c" {
 				break
 			}
 			if s.Operations[0].ID == "b" { // keep b in its initial phase
-				b := world(tc.open...).Operations["b"]
+				b := stateWith(tc.open...).Operations["b"]
 				b.Paused, b.Waits = "me", "paused by me"
 				state.Operations["b"] = b
 			}
@@ -178,7 +178,7 @@ func TestPatience(t *testing.T) {
 		"age unknown":                 {phase: "made", timeout: time.Minute, want: "a one"},
 	} {
 		k.Patience = tc.timeout
-		state := world("a toy " + string(tc.phase) + " g")
+		state := stateWith("a toy " + string(tc.phase) + " g")
 		op := state.Operations["a"]
 		op.Paused = tc.paused
 		state.Operations["a"] = op
@@ -211,7 +211,7 @@ func TestGatesAndLimits(t *testing.T) {
 		k.Next = func(state fleet.State, op fleet.Operation, o operation.Options) (operation.Step, bool) {
 			return operation.Finish(state, op, false, fmt.Sprint("late=", o.Late))
 		}
-		state := world("a toy " + tc.phase + " g")
+		state := stateWith("a toy " + tc.phase + " g")
 		op := state.Operations["a"]
 		op.Since, op.Within = now.Add(-tc.took), fleet.Duration(tc.within)
 		state.Operations["a"] = op
@@ -247,7 +247,7 @@ func TestOwn(t *testing.T) {
 	} {
 		other := toy(nil)
 		other.Name = "other"
-		state := world(tc.open...)
+		state := stateWith(tc.open...)
 		for id, op := range state.Operations {
 			op.Waits = "waiting for the crier" // already recorded
 			state.Operations[id] = op
@@ -258,13 +258,13 @@ func TestOwn(t *testing.T) {
 		}
 	}
 	due = false
-	if s, some := (operation.Kinds{k}).Next(world(), operation.Options{}); some {
+	if s, some := (operation.Kinds{k}).Next(stateWith(), operation.Options{}); some {
 		t.Errorf("nothing is due, and the step is %+v", s)
 	}
 }
 
 func TestList(t *testing.T) {
-	state := world("b toy done g", "a toy one g", "c toy made g")
+	state := stateWith("b toy done g", "a toy one g", "c toy made g")
 	a := state.Operations["a"]
 	a.Since = now.Add(time.Minute)
 	state.Operations["a"] = a
@@ -307,7 +307,7 @@ func carry(t *testing.T, state fleet.State, k operation.Kinds) string {
 // TestOneAfterTheOther checks that operations on one group run serially. Operation c is on another
 // group.
 func TestOneAfterTheOther(t *testing.T) {
-	state := world("a toy made g", "b toy made g", "c toy made h", "d brief made g")
+	state := stateWith("a toy made g", "b toy made g", "c toy made h", "d brief made g")
 	if d := cmp.Diff("d d d a c a a b b b c c", carry(t, state, kinds(output("made", "one", "two")))); d != "" {
 		t.Error(d)
 	}
@@ -316,7 +316,7 @@ func TestOneAfterTheOther(t *testing.T) {
 // TestPause checks that a paused operation does nothing, keeps its queue position and resumes in
 // the same phase.
 func TestPause(t *testing.T) {
-	state, k := world("a toy one g", "b toy made g"), kinds(output("made", "one", "two"))
+	state, k := stateWith("a toy one g", "b toy made g"), kinds(output("made", "one", "two"))
 	paused, err := k.Pause(state.Operations["a"], "me")
 	errtest.Must(t, err)
 	state.Operations["a"] = paused
@@ -336,14 +336,14 @@ func TestPause(t *testing.T) {
 		t.Errorf("after it was resumed acted %s", acted)
 	}
 	for line, want := range map[string]string{"a brief one g": "has already started and will finish shortly", "a brief made g": ""} {
-		if _, err := k.Pause(world(line).Operations["a"], "me"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if _, err := k.Pause(stateWith(line).Operations["a"], "me"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", line, err, want)
 		}
 	}
-	if _, err := operation.Resume(world("a toy one g").Operations["a"]); err == nil {
+	if _, err := operation.Resume(stateWith("a toy one g").Operations["a"]); err == nil {
 		t.Error("one that is not paused was resumed")
 	}
-	soon := world("a brief one g").Operations["a"]
+	soon := stateWith("a brief one g").Operations["a"]
 	soon.Paused = "me"
 	if _, err := k.Pause(soon, "you"); err == nil || !strings.Contains(err.Error(), "already paused") {
 		t.Errorf("of one that was paused before it began: %v", err)
@@ -404,7 +404,7 @@ func TestAbort(t *testing.T) {
 		"an unknown one that is done":       {"a rotate done g", nil, "a has already finished"},
 		"unknown kind":                      {"a rotate made g", nil, "cannot be aborted"},
 	} {
-		state := world(tc.open)
+		state := stateWith(tc.open)
 		if tc.edit != nil {
 			tc.edit(state)
 		}
@@ -427,7 +427,7 @@ func TestAbort(t *testing.T) {
 func TestTakenBack(t *testing.T) {
 	group := func(name string, port int) fleet.GroupSpec { return fleet.GroupSpec{Name: name, Port: port} }
 	was := fleet.Spec{Groups: []fleet.GroupSpec{group("f", 1), group("g", 2), group("h", 3)}}
-	state := world("a brief made g h")
+	state := stateWith("a brief made g h")
 	now := fleet.SpecRecord{Spec: was}
 	op := operation.Upon(now, now, state.Operations["a"])
 	state.Spec.Spec = fleet.Spec{Groups: []fleet.GroupSpec{group("f", 7), group("g", 8)}} // h is removed, f was changed since
@@ -435,7 +435,7 @@ func TestTakenBack(t *testing.T) {
 	if d := cmp.Diff([]fleet.GroupSpec{group("f", 7), group("g", 2), group("h", 3)}, spec.Spec.Groups); d != "" || err != nil {
 		t.Errorf("%v: %s", err, d)
 	}
-	_, spec, _ = kinds(nil).Abort(state, operation.Upon(now, now, world("a brief made f").Operations["a"]), "me")
+	_, spec, _ = kinds(nil).Abort(state, operation.Upon(now, now, stateWith("a brief made f").Operations["a"]), "me")
 	if d := cmp.Diff([]fleet.GroupSpec{group("f", 1), group("g", 8)}, spec.Spec.Groups); d != "" {
 		t.Error(d)
 	}
@@ -471,7 +471,7 @@ func TestTakenBackAlongsideOthers(t *testing.T) {
 		"a group is renamed, and the other one is elected": {kind: fleet.OperationRemake, next: record(group("orders", "1gb", "n1", "n2", "n3")),
 			now: record(group("orders", "1gb", "n1", "n2", "n3")), after: record(group("orders", "1gb", "n1", "n2", "n3")), elected: "orders", refused: "previous spec conflicts"},
 	} {
-		state := world()
+		state := stateWith()
 		state.Spec = &tc.now
 		state.Groups[tc.elected] = fleet.Group{}
 		op := operation.Upon(was, tc.next, operation.New("a", "me", now, tc.kind, []string{"main"}))
@@ -494,7 +494,7 @@ func TestMarksTakenBack(t *testing.T) {
 	}
 	was, now := record("old", "n1"), record("new", "n2")
 	for kind, want := range map[fleet.OperationKind]string{fleet.OperationRemake: "old n1", fleet.OperationSettings: "new n2"} {
-		state := world()
+		state := stateWith()
 		state.Spec = &now
 		_, got, err := all.All().Abort(state, operation.Upon(was, now, operation.New("a", "me", time.Now(), kind, []string{"main"})), "me")
 		if found := got.Passwords["main"] + " " + got.InitialMaster["main"]; err != nil || found != want || got.Passwords["other"] != "new" {

@@ -51,7 +51,7 @@ func TestWhoOvertakes(t *testing.T) {
 		"another change does not":                      {"change-settings made g paused", "change-settings made g", "", "b"},
 		"a move of slots does not":                     {"change-settings made g paused", "move-slots made g", "", "b"},
 	} {
-		state := world("a "+tc.a, "b "+tc.b)
+		state := stateWith("a "+tc.a, "b "+tc.b)
 		state.Goals, state.Reports = map[string]fleet.Goal{}, map[string]fleet.ReportRecord{}
 		for node, instance := range map[string]fleet.InstanceGoal{
 			"n1": {Group: "g", Assigned: fleet.Running}, "n2": {Group: "g", Assigned: fleet.Held}, "n3": {Group: "h", Assigned: fleet.Running},
@@ -73,7 +73,7 @@ func TestWaitingStopsTheDeadline(t *testing.T) {
 		{"a rollout made g", "b replace-node leaving g"}:  false,
 		{"a rollout waves g", "b failover begun g"}:       false,
 	} {
-		state := world(lines[:]...)
+		state := stateWith(lines[:]...)
 		if waiting(state); state.Operations["a"].Resumed != want {
 			t.Errorf("%q: its time counts from the start again: %t, want %t", lines, !want, want)
 		}
@@ -86,7 +86,7 @@ func TestWhoWaitsForARestore(t *testing.T) {
 		"scale-cluster moving h": false, "failover made g": false, "rollout waves g": false, "replace-node made g": false,
 	} {
 		for _, id := range []string{"a", "c"} { // older and newer
-			state := world(id+" "+line, "b restore begun")
+			state := stateWith(id+" "+line, "b restore begun")
 			restore := state.Operations["b"]
 			restore.Into = "g"
 			state.Operations["b"] = restore
@@ -100,7 +100,7 @@ func TestWhoWaitsForARestore(t *testing.T) {
 func TestOnlyItsCommandEndsARestore(t *testing.T) {
 	op := fleet.Operation{ID: "a", Kind: fleet.OperationRestore, Into: "g", Phase: fleet.OperationRunning}
 	_, paused := all.All().Pause(op, "me")
-	_, _, aborted := all.All().Abort(world(), op, "me")
+	_, _, aborted := all.All().Abort(stateWith(), op, "me")
 	for _, err := range []error{paused, aborted} {
 		if err == nil || !strings.Contains(err.Error(), "stop that command") {
 			t.Errorf("got %v", err)
@@ -112,7 +112,7 @@ func TestOnlyItsCommandEndsARestore(t *testing.T) {
 }
 
 func TestAChangeCanBeAbortedDuringARestore(t *testing.T) {
-	state := world("a move-slots made g")
+	state := stateWith("a move-slots made g")
 	state.Operations["b"] = fleet.Operation{ID: "b", Kind: fleet.OperationRestore, Into: "g", Phase: fleet.OperationRunning}
 	if _, _, err := all.All().Abort(state, state.Operations["a"], "me"); err != nil {
 		t.Error(err)

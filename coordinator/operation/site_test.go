@@ -30,7 +30,7 @@ func TestTurnsAtASite(t *testing.T) {
 		for i, line := range tc.open {
 			tc.open[i] = names.Replace(line)
 		}
-		state := world(tc.open...)
+		state := stateWith(tc.open...)
 		state.Groups["standby"] = fleet.Group{Site: fleet.Site{Epoch: 2, State: fleet.SiteStandby}}
 		state.Groups["active"] = fleet.Group{Site: fleet.Site{Epoch: 2, State: fleet.SiteActive}}
 		s, _ := operation.Kinds{toy(announced), rollout, promotion}.Next(state, operation.Options{})

@@ -23,11 +23,6 @@ func nodesNeedingKey(state fleet.State) []string {
 	return slices.Compact(nodes)
 }
 
-// Older returns the nodes that need the fleet key and have no readable report.
-func Older(state fleet.State, without []string) []string {
-	return slices.DeleteFunc(outside(nodesNeedingKey(state), without), func(node string) bool { return !keysUnknown(state, node) })
-}
-
 // Lacking returns a message naming the nodes without the private key for recipient, or "" if all
 // have it.
 func Lacking(state fleet.State, recipient string, without []string) string {

@@ -378,9 +378,6 @@ func TestTheKeyOfALargeFleet(t *testing.T) {
 		spare = append(spare, fmt.Sprintf("s%02d", i))
 		f.W.Reports[spare[i]] = fleet.ReportRecord{Alive: true}
 	}
-	if got := rotation.Older(f.W, spare[:1]); !slices.Equal(got, spare[1:]) {
-		t.Error(got)
-	}
 	if ten, more := rotation.Lacking(f.W, "k2", spare[:1]), rotation.Lacking(f.W, "k2", nil); !strings.Contains(ten, "s10;") || !strings.Contains(more, "s09 and others;") {
 		t.Error(ten, more)
 	}
