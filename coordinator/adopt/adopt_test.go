@@ -240,14 +240,14 @@ func TestWhatNobodyCouldRead(t *testing.T) {
 	}
 }
 
-// TestPasswordsOfSentinels checks that sentinels must have the servers' password or none.
+// TestPasswordsOfSentinels checks that sentinels may have no password, the servers', or a separate one.
 func TestPasswordsOfSentinels(t *testing.T) {
-	for password, refused := range map[string]int{"": 0, "digest": 0, "third": 3} {
+	for _, password := range []string{"", "digest", "third"} {
 		state := manualSetup()
 		for _, rec := range state.Reports {
 			rec.Report.Foreign[1].Password = password
 		}
-		if f := Find(state, ask); len(f.Refused) != refused {
+		if f := Find(state, ask); len(f.Refused) > 0 {
 			t.Errorf("%q: refused %q", password, f.Refused)
 		}
 	}

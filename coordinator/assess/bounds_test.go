@@ -37,9 +37,9 @@ func TestBoundsOfChecks(t *testing.T) {
 		{"the one that is furthest behind counts", assess.CheckOffsets, behind(map[string]int64{"n2": 2 << 20, "n3": 64 << 10}),
 			"at most 2.0 MiB behind"},
 		{"one MiB", assess.CheckOffsets, behind(map[string]int64{"n3": 1 << 20}), "at most 1.0 MiB behind"},
-		{"less than a MiB", assess.CheckOffsets, behind(map[string]int64{"n3": 1<<20 - 1}), "at most 1023 KiB behind"},
+		{"less than a MiB", assess.CheckOffsets, behind(map[string]int64{"n3": 1<<20 - 1<<10}), "at most 1023 KiB behind"},
 		{"one GiB", assess.CheckOffsets, behind(map[string]int64{"n3": 1 << 30}), "n3 is 1.0 GiB behind"},
-		{"less than a GiB", assess.CheckOffsets, behind(map[string]int64{"n3": 1<<30 - 1}), "n3 is 1023 MiB behind"},
+		{"less than a GiB", assess.CheckOffsets, behind(map[string]int64{"n3": 1<<30 - 1<<20}), "n3 is 1023 MiB behind"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

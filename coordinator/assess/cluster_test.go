@@ -371,7 +371,7 @@ func TestClusterWithoutARecord(t *testing.T) {
 	for want, state := range map[string]fleet.State{
 		"electing: all nodes are ready; waiting for the coordinator to place 3 shards.": fresh(func(*fleet.ReportRecord) {}),
 		"forming: ":  fresh(func(r *fleet.ReportRecord) { r.Alive = false }),
-		"electing: ": fresh(func(r *fleet.ReportRecord) { r.Report.Cores = 0 }),
+		"electing: ": fresh(func(r *fleet.ReportRecord) { r.Report.Engines[0].Version = "6.2.6" }),
 		"degraded: ": lost(func(fleet.State) {}),
 		"down: ": lost(func(state fleet.State) {
 			for shard := range 3 {

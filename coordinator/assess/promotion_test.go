@@ -28,7 +28,9 @@ func TestPromoteAfter(t *testing.T) {
 		"off":       {func(s fleet.State) { s.Spec.Spec.Groups[0].PromoteAfter = 0 }, "offset 400). To continue from n4"},
 		"too early": {func(s fleet.State) { at.At(s, replica).Wait.Waited = fleet.Duration(55 * time.Second) },
 			"Unless n1 returns, n4:6379 is promoted in about 5s"},
-		"empty": {func(s fleet.State) { at.At(s, replica).Dataset.Present = false },
+		"empty": {func(s fleet.State) {
+			at.At(s, replica).Dataset.Present, at.At(s, replica).Wait.Copies[1].Empty = false, true
+		},
 			"because it is empty. To continue from n4, run this there: redfleet fence redis-main-6379 --force await-newest. " +
 				"That discards every key that n1 has, because the copy on n4 is empty."},
 		"rolled back":             {func(s fleet.State) { at.At(s, replica).Wait.Intact = false }, "its copy is incomplete"},

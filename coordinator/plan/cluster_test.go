@@ -38,9 +38,9 @@ func goalOfMember(state fleet.State, member fleet.ShardMember) (g fleet.Instance
 func TestClusterIsPlacedOnce(t *testing.T) {
 	state := at.FreshCluster(3, 3, 1)
 	state.Spec.Spec.Groups[0].Config = fleet.Directives{"maxmemory": {"1gb"}}
-	at.Edit(state, "n3", func(r *fleet.ReportRecord) { r.Report.Cores = 0 })
+	at.Edit(state, "n3", func(r *fleet.ReportRecord) { r.Report.Engines[0].Version = "6.2.6" })
 	if p := plan.Next(state, counter()); !p.Empty() {
-		t.Fatalf("with an agent that runs no cluster: %+v", p)
+		t.Fatalf("with an engine that runs no cluster: %+v", p)
 	}
 	at.AddNode(state, "n3")
 	if p := plan.Next(state, counter()); len(p.Create) != 1 || !p.Create[0].Fresh || len(p.Events) != 1 {

@@ -47,8 +47,8 @@ func TestGatesBefore(t *testing.T) {
 		why  string
 	}{
 		"a save":      {fleet.GateSave, func(m *fleet.Measurements) { m.Saving = true }, "is saving a snapshot or rewriting its append-only file"},
-		"a full disk": {fleet.GateDisk, func(m *fleet.Measurements) { m.FreeDisk-- }, "has 399 MiB of free disk space, but needs 400 MiB for a copy of its data"},
-		"no memory":   {fleet.GateMemory, func(m *fleet.Measurements) { m.FreeMemory-- }, "has 99 MiB of free memory, but needs 100 MiB for a fork"},
+		"a full disk": {fleet.GateDisk, func(m *fleet.Measurements) { m.FreeDisk-- }, "has 400 MiB of free disk space, but needs 400 MiB for a copy of its data"},
+		"no memory":   {fleet.GateMemory, func(m *fleet.Measurements) { m.FreeMemory-- }, "has 100 MiB of free memory, but needs 100 MiB for a fork"},
 		"a slow disk": {fleet.GateFsync, func(m *fleet.Measurements) { m.Fsync = ms(1024) }, "has an fsync latency of up to 1.024s; the limit is 512ms"},
 		"unknown":     {fleet.GateMemory, func(m *fleet.Measurements) { m.Unknown = map[fleet.Gate]string{fleet.GateMemory: "no /proc"} }, "cannot be measured (no /proc)"},
 	} {

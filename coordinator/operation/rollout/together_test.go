@@ -195,14 +195,27 @@ func TestAFailoverAfterItsWindow(t *testing.T) {
 // TestAWindowOfManyGroups checks that each step fits in a transaction and a halt lists at most five
 // groups.
 func TestAWindowOfManyGroups(t *testing.T) {
-	for groups, want := range map[int]string{5: "5 0 5 5 ", operation.AtOnce + 1: "50 1 5 51 46 more (see redfleet events)"} {
-		if got := missedBy(t, groups); got != want+"\n" {
-			t.Errorf("of %d groups the failovers of two steps, the groups named, the events and the rest: %q", groups, got)
+	for groups, want := range map[int]missedWindow{
+		5:                    {firstStep: 5, named: 5, events: 5},
+		operation.AtOnce + 1: {firstStep: 50, secondStep: 1, named: 5, events: 51, rest: "46 more (see redfleet events)"},
+	} {
+		if got := missedBy(t, groups); got != want {
+			t.Errorf("%d groups: got %+v, want %+v", groups, got, want)
 		}
 	}
 }
 
-func missedBy(t *testing.T, groups int) string {
+// missedWindow describes a window in which no master switched.
+type missedWindow struct {
+	// firstStep and secondStep count the switchovers that each step requested.
+	firstStep, secondStep int
+	// named counts the groups that the halt names, and rest is its summary of the others.
+	named  int
+	rest   string
+	events int
+}
+
+func missedBy(t *testing.T, groups int) missedWindow {
 	f, id := opened(t)
 	g, rec, op := f.W.Spec.Spec.Groups[0], f.W.Groups["main"], f.W.Operations[id]
 	for i := range groups - 1 {
@@ -220,7 +233,8 @@ func missedBy(t *testing.T, groups int) string {
 	s, _ := f.Next(operation.Options{})
 	waits, _, _ := strings.Cut(s.Operations[0].Waits, "; roll back with redfleet spec revert")
 	_, rest, _ := strings.Cut(waits, "; and ")
-	return fmt.Sprintln(first, second, strings.Count(waits, "the master did not switch"), len(s.Events), rest)
+	named := strings.Count(waits, "the master did not switch")
+	return missedWindow{firstStep: first, secondStep: second, named: named, rest: rest, events: len(s.Events)}
 }
 
 // TestAWindowAlongsideAFailure checks that up to MaxFailures, other groups still switch over, unless a

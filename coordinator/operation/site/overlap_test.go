@@ -29,8 +29,9 @@ func fixtureAt(t *testing.T, state fleet.SiteState, open ...fleet.Operation) *op
 // advance takes steps until none is due, with unchanged reports, and describes an operation.
 func advance(t *testing.T, f *operationtest.Fleet, id string) string {
 	t.Helper()
+	noJob := func(fleet.Operation) (*operation.Done, bool) { return nil, false }
 	for range 20 {
-		s, due := f.Next(operation.Options{ID: func() string { return "own" }})
+		s, due := f.Next(operation.Options{ID: func() string { return "own" }, Job: noJob})
 		if !due {
 			_, progress, _ := strings.Cut(kinds.All().DescribeProgress(f.W.Operations[id]), ": ")
 			return progress
