@@ -55,7 +55,7 @@ func TestRotateAPassword(t *testing.T) {
 	rotate("--password-file", from).want(t, exitOther, "", "contains the current password of group \"main\"")
 	errtest.Must(t, os.WriteFile(from, []byte("the-next-one"), 0o600))
 	s.run("apply", file(t, "spec.toml", spec)).want(t, exitOther, "", "redfleet credentials rotate main --password-file")
-	rotate("--password-file", from).want(t, exitOther, "", "upgrade redfleet there first")
+	rotate("--password-file", from).want(t, exitOther, "", "no agent has reported from n1, n2, n3")
 	s.agentsHave(1, s.key.Recipient())
 	rotate("--password-file", from).want(t, exitPending, "", "removed after 24h")
 	rotate("--grace", "-1s").want(t, exitUsage, "", "0 or more")
