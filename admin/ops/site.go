@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/admin"
-	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	twin "github.com/redfleet/redfleet/internal/ha/site"
 )
 
@@ -126,7 +126,7 @@ func loadSites(ctx context.Context, s *admin.Session, group string) (pair sites,
 
 // promotion plans a promotion. Only servers whose agents are reporting can become master.
 func (pair sites) promotion() (twin.Promotion, error) {
-	own := pair.own.Filter(func(s twin.Server) bool { return assess.IsOnline(pair.Records, s.Node) })
+	own := pair.own.Filter(func(s twin.Server) bool { return health.IsOnline(pair.Records, s.Node) })
 	if pair.layout != nil {
 		return twin.PromoteCluster(pair.local, pair.shards(own))
 	}

@@ -151,11 +151,6 @@ func halted(state fleet.State, open []fleet.Operation, found []Problem) (out []P
 	return out
 }
 
-// IsOnline reports whether a node's agent is online.
-func IsOnline(state fleet.State, node string) bool {
-	return health.IsOnline(state, node)
-}
-
 // Expected reports whether a proxy should be running: it was not stopped, and the node of the same
 // name is neither drained nor offline.
 func Expected(state fleet.State, p fleet.ProxyStatus) bool {

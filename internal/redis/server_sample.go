@@ -206,7 +206,7 @@ func (c *sampledConnection) count(m monitored, name string, key []byte) {
 func (c *sampledConnection) rates(monitored, listed float64) traffic.Connection {
 	out := traffic.Connection{Client: c.Client, State: c.state}
 	out.Connections, out.Commands, out.BytesIn = max(c.Connections, 1), c.Commands/monitored, c.BytesIn/monitored
-	out.Main = traffic.ListOf(traffic.Rates(c.calls, monitored))
+	out.Main = traffic.Rates(c.calls, monitored)
 	if c.BytesOut != nil {
 		out.BytesOut = new(max(*c.BytesOut-c.sentBefore, 0) / listed)
 	}

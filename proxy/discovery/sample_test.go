@@ -86,7 +86,7 @@ func TestSampleNamesEachClientOnce(t *testing.T) {
 			got = append(got, c.Name+" "+c.User+" "+c.Proxy+c.MaybeProxy)
 		}
 		if want, ok := map[string]string{"typo": "(UNKNOWN)", "direct": "GET", "shared": "INCR"}[c.Name]; ok &&
-			(len(traffic.Items(c.Main)) != 1 || traffic.Items(c.Main)[0].Command != want || c.Time == nil) {
+			(len(c.Main) != 1 || c.Main[0].Command != want || c.Time == nil) {
 			t.Errorf("%s should send only %s, and have a time: %+v", c.Name, want, c)
 		}
 		if c.Name == "shared" && (c.Address != shared.LocalAddr().String() || *c.BytesOut == 0) {
@@ -181,8 +181,8 @@ func TestSampleWhileTheMasterIsInTrouble(t *testing.T) {
 			for _, c := range answers[0].Clients {
 				if c.Buffered > 1<<20 {
 					got = append(got, c.Name+" has unread replies")
-				} else if len(traffic.Items(c.Main)) > 0 {
-					got = append(got, c.Name+" "+traffic.Items(c.Main)[0].Command)
+				} else if len(c.Main) > 0 {
+					got = append(got, c.Name+" "+c.Main[0].Command)
 				}
 			}
 			if slices.Sort(got); strings.Join(got, ", ") != want {

@@ -68,7 +68,7 @@ func (r *Relay) Sample(ctx context.Context, window time.Duration, n int) (_ traf
 	seconds := ended.Sub(began).Seconds()
 	for _, c := range sm.clients {
 		c.Commands, c.BytesIn, *c.BytesOut = c.Commands/seconds, c.BytesIn/seconds, *c.BytesOut/seconds
-		rates := traffic.Items(c.Main)
+		rates := c.Main
 		for i := range rates {
 			rates[i].Rate /= seconds
 		}
@@ -123,7 +123,7 @@ func (sm *sample) addSession(s *session) {
 	}
 	c := traffic.Client{Address: traffic.UnixSocket, Name: traffic.Shorten(s.Name), Connections: 1,
 		Commands: float64(u.commands), BytesIn: float64(u.bytesIn), BytesOut: new(float64(u.bytesOut)),
-		Main: traffic.ListOf(traffic.Rates(u.calls, 1)), Buffered: int64(s.out.size)}
+		Main: traffic.Rates(u.calls, 1), Buffered: int64(s.out.size)}
 	if !s.Socket {
 		c.Address = s.remote.String()
 	}

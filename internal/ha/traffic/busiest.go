@@ -50,7 +50,7 @@ func (all Clients) rank() []*Client {
 	for _, by := range Measures() {
 		top := slices.MaxFunc(sorted, func(a, b *Client) int { return cmp.Compare(a.Measure(by), b.Measure(by)) })
 		if top.Measure(by) > 0 {
-			top.TopBy = ListOf(append(Items(top.TopBy), by))
+			top.TopBy = append(top.TopBy, by)
 		}
 	}
 	return sorted
@@ -60,7 +60,7 @@ func (all Clients) rank() []*Client {
 func (all Clients) busiest(n int) (busiest []Client, omitted int) {
 	busiest = []Client{}
 	for i, c := range all.rank() {
-		if i < n || c.TopBy != nil {
+		if i < n || len(c.TopBy) > 0 {
 			busiest = append(busiest, *c)
 		}
 	}
@@ -72,17 +72,17 @@ func (all Clients) busiest(n int) (busiest []Client, omitted int) {
 func (all Clients) Summarize(n int) (sample ProxySample) {
 	sorted, rates, senders := all.rank(), map[string]float64{}, map[string]*Client{}
 	for _, c := range sorted {
-		for _, r := range Items(c.Main) {
+		for _, r := range c.Main {
 			if r.Rate > rates[r.Command] {
 				rates[r.Command], senders[r.Command] = r.Rate, c
 			}
 		}
 	}
 	for i, c := range sorted {
-		if i < n || c.TopBy != nil || slices.ContainsFunc(Items(c.Main), func(r CommandRate) bool { return senders[r.Command] == c }) {
+		if i < n || len(c.TopBy) > 0 || slices.ContainsFunc(c.Main, func(r CommandRate) bool { return senders[r.Command] == c }) {
 			sample.Clients = append(sample.Clients, *c)
 		} else {
-			sample.Omitted, sample.OmittedCommands = sample.Omitted+1, addRates(sample.OmittedCommands, Items(c.Main))
+			sample.Omitted, sample.OmittedCommands = sample.Omitted+1, addRates(sample.OmittedCommands, c.Main)
 		}
 	}
 	return sample

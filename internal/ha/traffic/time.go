@@ -77,10 +77,10 @@ func (all Clients) estimateTimes(means map[string]float64, omitted []CommandRate
 	}
 	total := timeOf(omitted...)
 	for _, c := range all {
-		total += timeOf(Items(c.Main)...)
+		total += timeOf(c.Main...)
 	}
 	for _, c := range all {
-		rates := Items(c.Main)
+		rates := c.Main
 		if known := len(rates) > 0 || c.Commands == 0; known && !c.Unmeasured && len(means) > 0 { // older proxies name no commands
 			c.Time = new(timeOf(rates...))
 			c.TimeShare = new(*c.Time / cmp.Or(total, 1))
@@ -92,6 +92,6 @@ func (all Clients) estimateTimes(means map[string]float64, omitted []CommandRate
 		for i, r := range rates {
 			rates[i].Command = display(strings.ToUpper(strings.ReplaceAll(r.Command, "|", " ")))
 		}
-		c.Main = ListOf(rates)
+		c.Main = rates
 	}
 }

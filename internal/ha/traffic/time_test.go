@@ -9,7 +9,7 @@ import (
 )
 
 func sender(name string, rates ...CommandRate) Client {
-	c := Client{Address: name + ":1", Name: name, Connections: 1, Main: ListOf(rates)}
+	c := Client{Address: name + ":1", Name: name, Connections: 1, Main: rates}
 	for _, r := range rates {
 		c.Commands += r.Rate
 	}
@@ -23,7 +23,7 @@ func describeTimes(r Ranking) string {
 		if c.TimeShare != nil {
 			share = fmt.Sprintf("%.0fms %.0f%%", *c.Time, 100**c.TimeShare)
 		}
-		lines = append(lines, fmt.Sprint(c.Name, " ", share, " ", Items(c.Main), Items(c.TopBy)))
+		lines = append(lines, fmt.Sprint(c.Name, " ", share, " ", c.Main, c.TopBy))
 	}
 	return strings.Join(lines, "; ")
 }

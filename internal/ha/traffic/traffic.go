@@ -46,11 +46,11 @@ type Client struct {
 	// TimeShare is the client's part of the time of all clients, from 0 to 1, or null.
 	TimeShare *float64 `json:"time_share"`
 	// Main has the three commands that take the most time.
-	Main *[]CommandRate `json:"main_commands,omitempty"`
+	Main []CommandRate `json:"main_commands,omitempty"`
 	// Buffered is the size of the replies that the server or proxy holds because the client has not read them.
 	Buffered int64 `json:"buffered_bytes"`
 	// TopBy lists the measures by which this client is at the top: `time`, `commands`, `bytes`, `connections`, `buffered`.
-	TopBy *[]string `json:"top_by,omitempty"`
+	TopBy []string `json:"top_by,omitempty"`
 	// Unmeasured is true if only the connections and the buffered bytes are known.
 	Unmeasured bool `json:"unmeasured,omitempty"`
 }
@@ -66,7 +66,7 @@ func (all Clients) Add(c Client) {
 	id := identity{hostOf(c.Address), c.Name, c.User, c.Proxy}
 	sum := all[id]
 	if sum == nil {
-		c.Main, c.TopBy = ListOf(slices.Clone(Items(c.Main))), nil
+		c.Main, c.TopBy = slices.Clone(c.Main), nil
 		all[id] = new(c)
 		return
 	}
@@ -75,7 +75,7 @@ func (all Clients) Add(c Client) {
 	sum.Commands += c.Commands
 	sum.BytesIn += c.BytesIn
 	sum.Buffered += c.Buffered
-	sum.Main, sum.Unmeasured = ListOf(addRates(Items(sum.Main), Items(c.Main))), sum.Unmeasured && c.Unmeasured
+	sum.Main, sum.Unmeasured = addRates(sum.Main, c.Main), sum.Unmeasured && c.Unmeasured
 	if c.BytesOut != nil {
 		sum.BytesOut = new(*c.BytesOut + *cmp.Or(sum.BytesOut, new(float64)))
 	}

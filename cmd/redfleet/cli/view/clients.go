@@ -66,12 +66,12 @@ func clientTables(r traffic.Ranking, s Style) string {
 	if r.Omitted > 0 {
 		text += "\n" + s.dim(fmt.Sprintf("and %d more; raise --count to see them", r.Omitted))
 	}
-	if i := slices.IndexFunc(r.Clients, func(c traffic.Client) bool { return c.Commands > 0 && c.Main == nil }); i >= 0 {
+	if i := slices.IndexFunc(r.Clients, func(c traffic.Client) bool { return c.Commands > 0 && len(c.Main) == 0 }); i >= 0 {
 		text += "\n" + s.warn("the times omit the clients of proxy "+r.Clients[i].Proxy+"; upgrade redfleet on its host")
 	}
 	text += "\n"
 	for _, by := range traffic.Measures() {
-		if i := slices.IndexFunc(r.Clients, func(c traffic.Client) bool { return slices.Contains(traffic.Items(c.TopBy), by) }); i >= 0 {
+		if i := slices.IndexFunc(r.Clients, func(c traffic.Client) bool { return slices.Contains(c.TopBy, by) }); i >= 0 {
 			c := r.Clients[i]
 			who := c.Address
 			if c.Name != "" {
@@ -85,7 +85,7 @@ func clientTables(r traffic.Ranking, s Style) string {
 
 func mainCommands(c traffic.Client) string {
 	var names []string
-	for _, r := range traffic.Items(c.Main) {
+	for _, r := range c.Main {
 		names = append(names, r.Command)
 	}
 	return strings.Join(names, ", ")
