@@ -91,7 +91,7 @@ const gossipTime = 15 * time.Second
 
 // switchoverExplains reports whether t is expected during a switchover of its group, or shortly after one of a shard.
 func switchoverExplains(state fleet.State, t assess.Problem) bool {
-	disagree := t.Kind == assess.SlotsOpen || t.Kind == assess.CheckFails || t.Kind == assess.ReplicaLinkDown
+	disagree := t.Kind == assess.SlotsOpen || t.Kind == assess.FailingCheck || t.Kind == assess.ReplicaLinkDown
 	for _, op := range state.Operations {
 		ofShard := op.Kind == fleet.OperationShardFailover
 		if !ofShard && op.Kind != fleet.OperationFailover || !slices.Contains(op.Groups, t.Group) {

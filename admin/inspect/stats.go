@@ -79,7 +79,7 @@ func queryStats(ctx context.Context, s *admin.Session, state admin.State, q stat
 			continue
 		}
 		queries.Go(func() (err error) {
-			if responses[i], err = metrics.FetchUsageVia(ctx, s.Dialer, agent.Report, detailed); err != nil {
+			if responses[i], err = metrics.FetchUsage(ctx, s.Dialer, agent.Report, detailed); err != nil {
 				problems[i] = err.Error()
 			}
 			return nil

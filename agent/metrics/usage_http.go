@@ -35,7 +35,7 @@ const (
 // is not authenticated.
 type slowLogReader func(context.Context, fleet.Addr) ([]stats.SlowEntry, error)
 
-// Handler serves the readings for [FetchUsageVia].
+// Handler serves the readings for [FetchUsage].
 func (r *usageRecorder) Handler(now func() time.Time, slowLog slowLogReader) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		group := req.URL.Query().Get("group")
@@ -59,13 +59,8 @@ func writeJSON(w http.ResponseWriter, response any) {
 	_ = json.NewEncoder(w).Encode(response) // the caller reports an incomplete response
 }
 
-// FetchUsage is FetchUsageVia with a direct connection.
-func FetchUsage(ctx context.Context, agent fleet.Report, group string) ([]stats.Reading, error) {
-	return FetchUsageVia(ctx, nil, agent, group)
-}
-
-// FetchUsageVia queries the agent that wrote a report, through via unless that is nil. See [UsagePath] for group.
-func FetchUsageVia(ctx context.Context, via redis.Dialer, agent fleet.Report, group string) ([]stats.Reading, error) {
+// FetchUsage queries the agent that wrote a report, through via unless that is nil. See [UsagePath] for group.
+func FetchUsage(ctx context.Context, via redis.Dialer, agent fleet.Report, group string) ([]stats.Reading, error) {
 	host, _, _ := net.SplitHostPort(agent.HTTPAddress())
 	var readings []stats.Reading
 	err := fetchFrom(ctx, via, agent, UsagePath, url.Values{"group": {group}}, &readings)

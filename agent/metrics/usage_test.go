@@ -178,7 +178,7 @@ func TestFetch(t *testing.T) {
 		return []stats.SlowEntry{{Command: "KEYS"}}, nil
 	}))
 	for group, want := range map[string][3]int{"": {1, 0, 0}, "main": {1, 2, 1}, "other": {}} {
-		readings, err := FetchUsageVia(t.Context(), nil, agent, group)
+		readings, err := FetchUsage(t.Context(), nil, agent, group)
 		got := [3]int{len(readings)}
 		for _, r := range readings {
 			if got[1], got[2] = len(r.Samples), len(r.Slow); *r.Figures.Lag != 5 || len(r.Lags) != 1 {
@@ -191,12 +191,12 @@ func TestFetch(t *testing.T) {
 	}
 
 	local := fleet.Report{Address: "n2.invalid", HTTP: strings.Replace(agent.HTTP, "0.0.0.0", "127.0.0.1", 1)}
-	if _, err := FetchUsageVia(t.Context(), nil, local, ""); err == nil || !strings.Contains(err.Error(), "only on loopback") {
+	if _, err := FetchUsage(t.Context(), nil, local, ""); err == nil || !strings.Contains(err.Error(), "only on loopback") {
 		t.Errorf("another node's agent on loopback: %v", err)
 	}
 	p.goal.Addr.Host = local.Address
 	p.poll(1)
-	if readings, err := FetchUsageVia(t.Context(), nil, local, ""); err != nil || len(readings) != 1 {
+	if readings, err := FetchUsage(t.Context(), nil, local, ""); err != nil || len(readings) != 1 {
 		t.Errorf("this node's agent on loopback: %v, %v", readings, err)
 	}
 
@@ -204,10 +204,10 @@ func TestFetch(t *testing.T) {
 	defer cancel()
 	stuck := serve(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { cancel(); <-r.Context().Done() }))
 	noRoute := serve(http.NotFoundHandler())
-	if _, err := FetchUsageVia(t.Context(), nil, noRoute, ""); err == nil || !strings.Contains(err.Error(), "status 404") {
+	if _, err := FetchUsage(t.Context(), nil, noRoute, ""); err == nil || !strings.Contains(err.Error(), "status 404") {
 		t.Errorf("an agent without the route: %v", err)
 	}
-	if _, err := FetchUsageVia(ctx, nil, stuck, ""); err == nil || !strings.Contains(err.Error(), "no response") {
+	if _, err := FetchUsage(ctx, nil, stuck, ""); err == nil || !strings.Contains(err.Error(), "no response") {
 		t.Errorf("a stuck agent: %v", err)
 	}
 }

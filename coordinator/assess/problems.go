@@ -34,7 +34,7 @@ const (
 	Drift              ProblemKind = "Drift"
 	MastersTogether    ProblemKind = "MastersTogether"
 	ZoneRedundancyLost ProblemKind = "ZoneRedundancyLost"
-	CheckFails         ProblemKind = "CheckFails"
+	FailingCheck       ProblemKind = "CheckFails"
 	ProxyGone          ProblemKind = "ProxyGone"
 	ProxyAstray        ProblemKind = "ProxyAstray"
 	BackupFailing      ProblemKind = "BackupFailing"

@@ -145,7 +145,7 @@ func (g *group) problemOf(i *health.Instance) ProblemKind {
 	case isLoading(i), cannotPersist(i) && (i.Up || i.ErrorReply != ""):
 		return ""
 	case i.ErrorReply != "": // ServerDown suggests a restart
-		return CheckFails
+		return FailingCheck
 	case !i.Up:
 		return ServerDown
 	case master == nil || master == i || g.work.busy || !master.Report.Redis.PasswordOK:
@@ -213,7 +213,7 @@ func (g *group) otherChecks() []Problem {
 	if g.expectedDegraded() {
 		return nil
 	}
-	return g.whole(CheckFails)
+	return g.whole(FailingCheck)
 }
 
 func (g *group) proxies() (out []Problem) {

@@ -162,18 +162,13 @@ func differences(goals, given fleet.Spec) []string {
 			out = append(out, fmt.Sprintf("group %s is missing from the spec", g.Name))
 			continue
 		}
-		other.Password = g.Password
-		other.Prefer = g.Prefer
-		other.Backup = g.Backup
-		other.Certificates = g.Certificates
-		other = other.WithPoliciesOf(g)
+		other = other.WithKeysOutsideGoalsOf(g) // users come from the secret; verify reports differences
 		if !g.UsesTLS() && !other.UsesTLS() {
 			other.TLS = g.TLS
 		}
 		if g.TLS != fleet.TLSBoth || g.SecondPort() == other.SecondPort() {
 			other.TLSPort = g.TLSPort
 		}
-		other = other.WithUsersOf(g) // users come from the secret; verify reports differences
 		g, other = specdiff.Folded(g), specdiff.Folded(other)
 		for _, d := range specdiff.Differences(g, other) {
 			out = append(out, fmt.Sprintf("group %s: %s", g.Name, d))

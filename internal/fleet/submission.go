@@ -17,11 +17,6 @@ type Submission struct {
 	// stopped waiting.
 	Term string `json:"term"`
 	By   string `json:"by"`
-	// From, To, Force and Within are a switchover's Node, To, Force and Within.
-	From   string   `json:"from"`
-	To     string   `json:"to,omitempty"`
-	Force  []string `json:"force,omitempty"`
-	Within Duration `json:"within,omitempty"`
 	// Request is an operation to create, with Settings if it changes a group's settings. Hold
 	// applies to an existing operation.
 	Request  *Operation         `json:"request,omitempty"`

@@ -105,7 +105,7 @@ func commit(state fleet.State, op fleet.Operation, old fleet.Group) (operation.S
 
 // reopen takes the group's addresses back, and opens it once no proxy serves them from another group.
 func reopen(state fleet.State, op fleet.Operation, old fleet.Group) (operation.Step, bool) {
-	if old.Cutover.ID == "" { // a leader of version 0.5.0 has dropped it, but the servers are still closed
+	if old.Cutover.ID == "" { // the record has lost it, but the servers are still closed
 		old.Cutover = op.Cutover
 	}
 	if old.Cutover.ID != op.Cutover.ID || !old.Cutover.Phase.Closes() {

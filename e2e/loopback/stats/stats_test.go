@@ -193,7 +193,7 @@ func (s *site) checkHTTPS() {
 		s.t.Errorf("in plaintext: %v, %v", resp, err)
 	}
 	report.HTTPSIssuer = strings.Repeat("0", 64)
-	if _, err := metrics.FetchUsage(s.t.Context(), report, ""); err == nil || !strings.Contains(err.Error(), "not from the issuer") {
+	if _, err := metrics.FetchUsage(s.t.Context(), nil, report, ""); err == nil || !strings.Contains(err.Error(), "not from the issuer") {
 		s.t.Errorf("with another issuer: %v", err)
 	}
 }

@@ -21,8 +21,8 @@ type UnmaintainedError struct {
 
 func (e *UnmaintainedError) Error() string {
 	if e.Empty {
-		return fmt.Sprintf("the key prefix of group %q is empty: fleet %q has no such group, or no coordinator has published it; that "+
-			"requires a coordinator and a coordinator policy newer than version 0.1.0", e.Group, e.Fleet)
+		return fmt.Sprintf("the key prefix of group %q is empty: fleet %q has no such group, or no coordinator has published it; "+
+			"check that one runs, and that its policy is current", e.Group, e.Fleet)
 	}
 	return fmt.Sprintf("no coordinator is updating the key prefix of group %q, so its current state is unknown; start one, or use a "+
 		"token for the whole fleet", e.Group)

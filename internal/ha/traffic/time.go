@@ -81,7 +81,7 @@ func (all Clients) estimateTimes(means map[string]float64, omitted []CommandRate
 	}
 	for _, c := range all {
 		rates := c.Main
-		if known := len(rates) > 0 || c.Commands == 0; known && !c.Unmeasured && len(means) > 0 { // older proxies name no commands
+		if known := len(rates) > 0 || c.Commands == 0; known && !c.Unmeasured && len(means) > 0 {
 			c.Time = new(timeOf(rates...))
 			c.TimeShare = new(*c.Time / cmp.Or(total, 1))
 		}

@@ -41,7 +41,7 @@ type Client struct {
 	// BytesOut is null for a direct client if the engine does not count it.
 	BytesOut *float64 `json:"bytes_out_per_s"`
 	// Time estimates the servers' time from the client's commands and their mean times in `INFO commandstats`. It is null
-	// for the clients of an older proxy, and if no master could be queried.
+	// if no master could be queried.
 	Time *float64 `json:"time_ms_per_s"`
 	// TimeShare is the client's part of the time of all clients, from 0 to 1, or null.
 	TimeShare *float64 `json:"time_share"`
