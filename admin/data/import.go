@@ -110,7 +110,7 @@ func importKeys(ctx context.Context, s *admin.Session, r ImportRequest, g admin.
 			return err
 		}}
 	defer collectLessOften()()
-	o.DeferRewrites, o.DownAfter = true, downAfter(g.Spec)
+	o.DownAfter = downAfter(g.Spec)
 	if r.CutOver {
 		o.CutOver = &r.How
 	}

@@ -107,7 +107,6 @@ func runRestore(ctx context.Context, s *admin.Session, request RestoreRequest) (
 		return nil, err
 	}
 	defer collectLessOften()()
-	o.DeferRewrites = true
 	o.Modules, o.Config = g.Spec.Modules, g.Spec.Config
 	o.DownAfter = downAfter(g.Spec)
 	if r.Match != nil {

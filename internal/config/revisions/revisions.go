@@ -31,7 +31,7 @@ const maxUnpackedSize = 64 << 20
 // Revision is one spec, and who wrote it.
 type Revision struct {
 	Number int `json:"revision"`
-	// At, By and Command are unset for a spec written without a revision, as by version 0.1.0 or `recover`.
+	// At, By and Command are unset for a spec written without a revision, as by `recover`.
 	At      time.Time `json:"at,omitzero"`
 	By      string    `json:"by"`
 	Command string    `json:"verb"`

@@ -194,7 +194,7 @@ func (a accessChecker) refusal(refused []probe, withoutLive string) error {
 		blocked = append(blocked, p.name())
 		reply, _, _ = strings.Cut(cmp.Or(reply, cmp.Or(errors.Unwrap(p.refusal), p.refusal).Error()), ", with args")
 		if !p.live {
-			advice = "Export an RDB file from the source, and import that with --from FILE"
+			advice = "Export an RDB file from the source, and run: redfleet restore GROUP --from FILE"
 		}
 	}
 	if advice == "" && len(live) > 0 {

@@ -152,7 +152,7 @@ func (a *attempt) run(ctx context.Context) error {
 		err = a.effects.Do(ctx, LabelClear, func(ctx context.Context) error { return a.to.Clear(ctx, a.mark) })
 	}
 	resumeRewrites := func() {}
-	if err == nil && a.DeferRewrites {
+	if err == nil {
 		size, _ := a.from.DataBytes(ctx) // the copy reports any error
 		resumeRewrites = a.to.DeferRewrites(ctx, size)
 		defer resumeRewrites()

@@ -37,8 +37,6 @@ type Options struct {
 	To   shards.Servers
 	// Overwrite allows deleting the group's existing keys.
 	Overwrite bool
-	// DeferRewrites allows keycopy.Side.DeferRewrites on the group.
-	DeferRewrites bool
 	// DownAfter is the group's down_after or node_timeout, which limits the size of a value.
 	DownAfter time.Duration
 	// CutOver, if set, is performed as soon as the group is in sync. Otherwise the import waits for

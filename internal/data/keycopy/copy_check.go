@@ -94,7 +94,7 @@ func (sh *shard) countsKeys(ctx context.Context) error {
 	after, err := sh.info(ctx)
 	if err == nil && len(names) > 0 && after.count().Keys == 0 && after[writes] == before[writes] {
 		return fmt.Errorf("%s has keys that INFO does not report, so a copy cannot be verified: "+
-			"export an RDB file, and import that", sh.server)
+			"export an RDB file, and run: redfleet restore GROUP --from FILE", sh.server)
 	}
 	return err
 }

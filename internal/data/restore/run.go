@@ -84,7 +84,7 @@ func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err err
 			r.o.report("removing the group's keys", 0)
 			err = r.o.Effects.Do(ctx, LabelClear, func(ctx context.Context) error { return r.target.Clear(ctx, mark) })
 		}
-		if err == nil && r.o.DeferRewrites {
+		if err == nil {
 			defer r.target.DeferRewrites(ctx, r.bytes)()
 		}
 		if err == nil {

@@ -37,8 +37,6 @@ type Options struct {
 	// Progress receives the current step and, if known, the fraction completed.
 	Progress func(what string, share float64)
 	Effects  effect.Runner
-	// DeferRewrites allows keycopy.Side.DeferRewrites on the group.
-	DeferRewrites bool
 	// DownAfter is the group's down_after or node_timeout, which limits the size of a value.
 	DownAfter time.Duration
 	// Modules and Config are those of the group. Scratch servers load its modules in addition to those of a backup.
