@@ -49,8 +49,11 @@ func TestScratchDirectoryFollowsNoLink(t *testing.T) {
 	t.Parallel()
 	eng, work, outside := enginetest.Installed(t), filepath.Join(t.TempDir(), "replay"), t.TempDir()
 	errtest.Must(t, os.Mkdir(work, 0o700))
+	log := filepath.Join(t.TempDir(), "appendonly.aof.1.incr.aof")
+	errtest.Must(t, os.WriteFile(log, resp.Command("SET", "key", "value"), 0o600))
+	files := Files{Increments: []string{log}}
 	var foreign string
-	errtest.Must(t, withLoaded(t.Context(), eng, Files{}, work, func(s *Server) error {
+	errtest.Must(t, withLoaded(t.Context(), eng, files, work, func(s *Server) error {
 		scratch, err := filepath.EvalSymlinks(s.dir.Path)
 		errtest.Must(t, err)
 		_, below, _ := strings.Cut(scratch, "/replay/")
@@ -60,7 +63,7 @@ func TestScratchDirectoryFollowsNoLink(t *testing.T) {
 	if _, err := os.Stat(foreign); err != nil {
 		t.Errorf("the cleanup followed the link: %v", err)
 	}
-	if err := withLoaded(t.Context(), eng, Files{}, work, func(*Server) error { return nil }); !errors.Is(err, safefile.ErrLink) {
+	if err := withLoaded(t.Context(), eng, files, work, func(*Server) error { return nil }); !errors.Is(err, safefile.ErrLink) {
 		t.Errorf("a start behind the link: %v", err)
 	}
 }
