@@ -47,7 +47,7 @@ type GateOptions struct {
 
 // SwitchoverGates selects the gates that a switchover skips. Only the copies gate applies to it.
 type SwitchoverGates struct {
-	SkipGates Gates `flag:"skip-gate" help:"skip this <GATE>: copies promotes a replica without comparing it with its master"`
+	SkipGates Gates `flag:"skip-gate" help:"skip this <GATE>; with copies, a replica is promoted without a comparison with its master. Gates"`
 }
 
 // RolloutOptions are the parameters of a rolling restart.

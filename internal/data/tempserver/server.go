@@ -1,7 +1,6 @@
 package tempserver
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,6 +75,20 @@ func Start(ctx context.Context, e engine.Engine, d *Dir, progress func(share flo
 	if err != nil {
 		return nil, err
 	}
+	s, err := startFrom(ctx, e, d, Files{Base: base, Increments: increments}, progress)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.checkLogsUnchanged(increments); err != nil {
+		s.Stop()
+		return nil, err
+	}
+	return s, nil
+}
+
+// startFrom is like Start for files that need not be in d.
+func startFrom(ctx context.Context, e engine.Engine, d *Dir, files Files, progress func(share float64)) (*Server, error) {
+	base, increments := files.Base, files.Increments
 	head := headOf(base) // a base can be commands too
 	if free := freeMemory(os.DirFS("/")); head.UsedMem > free {
 		return nil, fmt.Errorf("%w: it used %s of memory on the source server, and %s is available here; use a host with more memory",
@@ -92,7 +105,7 @@ func Start(ctx context.Context, e engine.Engine, d *Dir, progress func(share flo
 	if err := s.start(ctx, settings+config); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(s.load(ctx, base, increments, progress), d.checkLogsUnchanged(increments)); err != nil {
+	if err := s.load(ctx, base, increments, progress); err != nil {
 		s.Stop()
 		return nil, err
 	}

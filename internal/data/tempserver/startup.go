@@ -15,7 +15,6 @@ import (
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/sys/osdep"
 	"github.com/redfleet/redfleet/internal/sys/safefile"
-	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Log describes a file of commands.
@@ -106,34 +105,10 @@ func withLoadedIn(ctx context.Context, e engine.Engine, files Files, parent stri
 		return err
 	}
 	defer func() { _ = d.Remove() }() // the caller removes parent
-	s, err := startFrom(ctx, e, d, files)
+	s, err := startFrom(ctx, e, d, files, nil)
 	if err != nil {
 		return err
 	}
 	defer s.Stop()
 	return use(s)
-}
-
-// startFrom is like Start for files outside d. The server cannot follow a link into d, whose path is valid only in this process.
-func startFrom(ctx context.Context, e engine.Engine, d *Dir, files Files) (*Server, error) {
-	s := &Server{Engine: e, dir: d, head: files.Head()}
-	if free := freeMemory(os.DirFS("/")); s.head.UsedMem > free {
-		return nil, fmt.Errorf("%w: it needs %s of memory, and %s is available",
-			ErrNoSpace, text.Bytes(s.head.UsedMem), text.Bytes(max(free, 0)))
-	}
-	if files.Base != "" && !isSnapshot(files.Base) {
-		files = Files{Increments: files.all()}
-	}
-	config, err := s.stageSnapshot(files.Base)
-	if err != nil {
-		return nil, err
-	}
-	if err := s.start(ctx, settings+config); err != nil {
-		return nil, err
-	}
-	if err := s.load(ctx, files.Base, files.Increments, nil); err != nil {
-		s.Stop()
-		return nil, err
-	}
-	return s, nil
 }

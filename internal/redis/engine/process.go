@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -41,9 +42,7 @@ func StartProcess(ctx context.Context, e Engine, dir, config string, output io.W
 		return nil, fmt.Errorf("write the temporary configuration: %w", err)
 	}
 	if e.RunAs != nil {
-		if err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-			return cmp.Or(err, os.Lchown(path, int(e.RunAs.Uid), int(e.RunAs.Gid)))
-		}); err != nil {
+		if err := chownTree(dir, e.RunAs); err != nil {
 			return nil, fmt.Errorf("set the owner of the temporary directory: %w", err)
 		}
 	}
@@ -72,4 +71,18 @@ func NewClient(o *redis.Options) *redis.Client {
 	o.Protocol, o.DisableIdentity, o.MaxRetries, o.PoolSize = 2, true, -1, 1
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 	return redis.NewClient(o)
+}
+
+// chownTree gives dir and its contents to a user. A directory follows its contents, so that the user cannot replace
+// them with links meanwhile.
+func chownTree(dir string, user *syscall.Credential) error {
+	var paths []string
+	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		paths = append(paths, path)
+		return err
+	})
+	for _, path := range slices.Backward(paths) {
+		err = cmp.Or(err, os.Lchown(path, int(user.Uid), int(user.Gid)))
+	}
+	return err
 }
