@@ -91,7 +91,7 @@ func All() []Bug {
 			{"internal/format/rdb/load.go", "return t != nil && !t.ModTime()", "return false && t != nil && !t.ModTime()"},
 		}},
 		{"nobody looks at a disk again between the election and the first start", "data-wins", "restore-dump", []Edit{
-			{"coordinator/plan/plan.go", "Looking: recheckReason,", "Looking: recheckReason[:0],"},
+			{"coordinator/plan/plan.go", "WhyWaiting: recheckReason,", "WhyWaiting: recheckReason[:0],"},
 			{"internal/ha/fence/forming.go", "if c.Seed == nil || !c.Seed.Fresh ||", "if true || c.Seed == nil || !c.Seed.Fresh ||"},
 		}},
 		{"a synced replica starts with its append-only file of before", "data-wins", "end-in-sync", []Edit{

@@ -1,3 +1,5 @@
+//go:build long
+
 package apply_test
 
 import (
@@ -19,7 +21,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/redis/engine"
-	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
@@ -34,10 +35,10 @@ type stoppedServer struct {
 }
 
 func newStoppedServer(t *testing.T) *stoppedServer {
-	eng := enginetest.Installed(t)
-	if eng.Name != fleet.EngineRedis || fleet.SeriesNumber(eng.Version.String()) < 704 {
-		t.Skip("only Redis 7.4 and later need a replay")
-	}
+	// Only Redis 7.4 and later need a replay.
+	path := filepath.Join(errtest.Value(os.UserCacheDir()), "redfleet", "engines", "redis-8.8.0", "bin", "redis-server")
+	eng, err := engine.Find(t.Context(), fleet.EngineRedis, path)
+	errtest.Must(t, err)
 	store, err := state.Open(t.TempDir())
 	errtest.Must(t, err)
 	s := &stoppedServer{t: t, goal: fleet.InstanceGoal{ID: "redis-main-6379", Group: "main", Engine: eng.Name}}
@@ -96,8 +97,8 @@ func persist(key string) string {
 	return fmt.Sprintf("MULTI\nHSET %s f paid\nHPEXPIRE %[1]s 50 FIELDS 1 f\nHPERSIST %[1]s FIELDS 1 f\nEXEC", key)
 }
 
-//suite:engines
-func TestReplayKeepsTheDataAndThePosition(t *testing.T) {
+//suite:ci
+func TestReplayKeepsTheDataAndThePositionLong(t *testing.T) {
 	t.Parallel()
 	s := newStoppedServer(t)
 	for _, key := range []string{"a", "b"} { // the second replay replaces the base of the first
@@ -123,8 +124,8 @@ func TestReplayKeepsTheDataAndThePosition(t *testing.T) {
 	}
 }
 
-//suite:engines
-func TestReplayNeverPreventsAStart(t *testing.T) {
+//suite:ci
+func TestReplayNeverPreventsAStartLong(t *testing.T) {
 	t.Parallel()
 	const unfinished, failing = "*1\r\n$5\r\nMULTI\r\n*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n", "*2\r\n$4\r\nINCR\r\n$1\r\nh\r\n"
 	for name, c := range map[string]struct {
@@ -161,10 +162,10 @@ func TestReplayNeverPreventsAStart(t *testing.T) {
 	}
 }
 
-// TestReplayRejectsASnapshotThatDoesNotLoad meets hazard E14, if the engine has it.
+// TestReplayRejectsASnapshotThatDoesNotLoadLong meets hazard E14, if the engine has it.
 //
-//suite:engines
-func TestReplayRejectsASnapshotThatDoesNotLoad(t *testing.T) {
+//suite:ci
+func TestReplayRejectsASnapshotThatDoesNotLoadLong(t *testing.T) {
 	t.Parallel()
 	s := newStoppedServer(t)
 	s.run(persist("h"), "XADD s 1-1 a 1", "XADD s 2-1 a 1", "XDEL s 2-1", "XTRIM s MINID 2-1", "SAVE")
