@@ -86,6 +86,9 @@ func Drill(ctx context.Context, c *admin.Client, r DrillRequest, ui admin.UI) (_
 	if err := s.Confirm(ctx, r.Yes, faultQuestion(o, found)); err != nil {
 		return nil, err
 	}
+	if err := checkDrillCopies(ctx, o); err != nil {
+		return nil, err
+	}
 	o.Move = func(ctx context.Context, o rehearsal.Options) (decide.Result, error) {
 		if o.Shard == 0 {
 			return switchOver(ctx, s, o.Request(), requestSwitchover, o.Runner())
@@ -103,6 +106,17 @@ func Drill(ctx context.Context, c *admin.Client, r DrillRequest, ui admin.UI) (_
 		return nil, err
 	}
 	return &DrillResult{out.Report, out.Checked}, errors.Join(r.save(out), err, drillError(out.Report))
+}
+
+// checkDrillCopies is the copies gate of a drill, of which every kind promotes a replica. It precedes the drill, so that
+// the comparison does not count as downtime.
+func checkDrillCopies(ctx context.Context, o rehearsal.Options) error {
+	op := o.Request()
+	op.Drill = op.ID // the drill has no lock session yet
+	if o.Shard != 0 {
+		op.Cluster.Shards = []int{o.Shard}
+	}
+	return o.Runner().CheckCopies(ctx, op)
 }
 
 // proxies parses the addresses of --proxy.

@@ -60,7 +60,7 @@ func Unproven(state fleet.State, group string, op fleet.Operation, why string) [
 func SkipCopies(op fleet.Operation) string {
 	const flag = " --skip-gate " + string(fleet.GateCopies)
 	switch {
-	case op.Code == fleet.CodeNodeCordoned:
+	case op.Code == fleet.CodeNodeCordoned, op.Drill != "":
 		return "redfleet failover " + op.Groups[0] + " --from " + op.Node + flag
 	case op.Kind == fleet.OperationFailover, op.Kind == fleet.OperationShardFailover, op.Kind == fleet.OperationDrain:
 		return "the command again with" + flag

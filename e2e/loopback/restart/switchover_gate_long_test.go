@@ -53,6 +53,11 @@ func TestSwitchoversHaltOnADifferenceLong(t *testing.T) {
 			const closed = "differs from its master in 1 of its hash keys"
 			node := r.masterNode()
 			r.Fails(closed, "failover", "main", "--from", node, "--yes")
+			drill := []string{"drill", "failover", "main", "--yes"}
+			if spec == cluster {
+				drill = append(drill, "--shard", "1")
+			}
+			r.Fails(closed, drill...)
 			r.Fails(closed, "drain", node)
 			if r.masterNode() != node {
 				t.Fatal("the master has moved")
