@@ -54,7 +54,7 @@ func ShowTop(ctx context.Context, c *admin.Client, r TopRequest, ui admin.UI) (_
 			return top, nil
 		}
 		if ctx.Err() == nil {
-			if err := ui.Show(admin.Update{top}); err != nil {
+			if err := ui.Show(admin.Update{Result: top}); err != nil {
 				return nil, err
 			}
 		}

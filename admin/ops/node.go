@@ -83,7 +83,7 @@ func drainOrUndrain(ctx context.Context, s *admin.Session, kind fleet.OperationK
 	case err != nil:
 		result.Outcome = err.Error()
 	case !result.Done:
-		result.Outcome = admin.Submitted{s.Fleet, op}.String()
+		result.Outcome = admin.Submitted{Fleet: s.Fleet, Operation: op}.String()
 	}
 	return result, err
 }
@@ -248,7 +248,7 @@ func submitRemoval(
 	}
 	err := e.Write(ctx, rec, slices.Concat(moves.operations, removals)...)
 	for i := 0; err == nil && i < len(removals); i++ {
-		err = s.UI.Show(admin.Submitted{s.Fleet, removals[i]})
+		err = s.UI.Show(admin.Submitted{Fleet: s.Fleet, Operation: removals[i]})
 	}
 	if err == nil {
 		err = followMoves(ctx, s, moves, removals[0])

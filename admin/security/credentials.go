@@ -283,7 +283,7 @@ func rotatePassword(
 		err = writeRekey(ctx, e, *spec, op)
 	}
 	if err == nil {
-		err = s.UI.Show(admin.Submitted{s.Fleet, op})
+		err = s.UI.Show(admin.Submitted{Fleet: s.Fleet, Operation: op})
 	}
 	inGrace := func(request fleet.Operation) bool {
 		return request.Phase == fleet.OperationGrace && request.Waits != "" && how.Grace > 0

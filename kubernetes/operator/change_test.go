@@ -58,8 +58,8 @@ func TestRefusalsOfOldPodsAreRecognized(t *testing.T) {
 			g := state.Spec.Spec.Groups[0]
 			g.Durability, g.OnIsolation = fleet.Synchronous, "continue"
 			for node, r := range state.Reports {
-				if tc.newAgent {
-					r.Report.Protocol = fleet.Protocol
+				if !tc.newAgent {
+					r.Report.Protocol = 0 // as 0.6.0 reports
 				}
 				r.Report.Engines = []fleet.EngineReport{{Name: "redis", Version: tc.version}}
 				state.Reports[node] = r

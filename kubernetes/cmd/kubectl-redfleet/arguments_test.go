@@ -50,6 +50,7 @@ func TestTablesMatchTheReference(t *testing.T) {
 	text, err := os.ReadFile("../../../docs/reference/cli.md")
 	errtest.Must(t, err)
 	want := map[string]int{"backup analyze": 1} // its group is optional only with an RDB file, which a Job does not have
+	want["backup restore"] = 1                  // a second spelling, which the reference omits
 	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z][a-z |\\\\-]*) GROUP( [A-Z])?").FindAllStringSubmatch(string(text), -1) {
 		last := strings.LastIndex(m[1], " ") + 1
 		for word := range strings.SplitSeq(m[1][last:], `\|`) {
