@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
 // sameHelp checks that every command, documented exit code and flag of a release still exists.
@@ -18,7 +20,7 @@ func sameHelp(t *testing.T, released, present program) {
 	for _, hidden := range []string{"devconsul", "takeover"} { // labs and systemd drop-ins of a release run these
 		maps.Copy(commands, commandsOf(t, released, hidden))
 	}
-	for _, hidden := range []string{"drain --yes", "undrain --yes", "fleet migrate --fleet=shop", "fleet remove --fleet=shop"} {
+	for _, hidden := range []string{"--version", "drain --yes", "undrain --yes", "fleet migrate --fleet=shop", "fleet remove --fleet=shop"} {
 		help(t, present, strings.Fields(hidden)...) // fails on an unknown flag
 	}
 	for command, was := range commands {
@@ -32,7 +34,7 @@ func sameHelp(t *testing.T, released, present program) {
 		now := flagsOf(is)
 		for _, flag := range flagsOf(was) {
 			known++
-			if !slices.Contains(now, flag) {
+			if !slices.Contains(now, flag) && flag != "--version" {
 				t.Errorf("redfleet %s: the release has %s; now there are %s", command, flag, strings.Join(now, ", "))
 			}
 		}
@@ -43,10 +45,10 @@ func sameHelp(t *testing.T, released, present program) {
 }
 
 var (
-	subcommands = regexp.MustCompile(`(?ms)^Available Commands:\n(.*?)\n\n`)
-	flagLine    = regexp.MustCompile(`(?m)^ +(-\w, )?(--[a-z-]+)( \S+)?  `)
-	exitCodes   = regexp.MustCompile(`(?s)Exit codes?[:,].*?\n\n`)
-	exitCode    = regexp.MustCompile(`(?m)(?:[:·]|^)\s+(\d+)\s`)
+	subcommand = regexp.MustCompile(`(?m)^([a-z][a-z-]*)\t`)
+	flagLine   = regexp.MustCompile(`(?m)^ +(-\w, )?(--[a-z-]+)( \S+)?  `)
+	exitCodes  = regexp.MustCompile(`(?s)Exit codes?[:,].*?\n\n`)
+	exitCode   = regexp.MustCompile(`(?m)(?:[:·]|^)\s+(\d+)\s`)
 )
 
 // commandsOf returns p's commands with their help.
@@ -54,9 +56,10 @@ func commandsOf(t *testing.T, p program, command ...string) map[string]string {
 	t.Helper()
 	text := help(t, p, command...)
 	out := map[string]string{strings.Join(command, " "): text}
-	if found := subcommands.FindStringSubmatch(text); found != nil {
-		for line := range strings.Lines(found[1]) {
-			name := strings.Fields(line)[0]
+	complete := exec.CommandContext(t.Context(), p.path, slices.Concat([]string{"__complete"}, command, []string{""})...)
+	complete.Env = environment("CONSUL_HTTP_ADDR=127.0.0.1:1") // some commands complete the names of groups
+	for _, name := range captures(subcommand, string(errtest.Value(complete.Output()))) {
+		if name != "help" && strings.Contains(text, "\n  "+name+" ") {
 			maps.Copy(out, commandsOf(t, p, slices.Concat(command, []string{name})...))
 		}
 	}

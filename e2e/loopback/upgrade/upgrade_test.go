@@ -149,7 +149,7 @@ func (f *releasedFleet) useNewerSetting() {
 
 	f.lead(f.present)
 	f.run(f.present, "apply", "newer.toml", "--yes", "--wait").Must(f.t)
-	f.refuses(f.released, "upgrade redfleet here", "apply", "older.toml", "--yes")
+	f.refuses(f.released, "upgrade redfleet on this host", "apply", "older.toml", "--yes")
 	f.lead(f.released)
 	f.refuses(f.present, "too old to read the spec", "verify")
 
