@@ -42,6 +42,7 @@ func TestPluginWithBrokenStream(t *testing.T) {
 	if got := client.Get(t.Context(), "cart:1").Val(); got != "a" {
 		t.Errorf("after the restore, the key is %q", got)
 	}
+	errtest.Must(t, client.Set(t.Context(), "cart:2", "b", 0).Err()) // a restore prompts only if it would lose data
 	// The Job ends by itself, and its pod keeps the exit code. The command has read the end of its input at the prompt.
 	s.run(2, "export DOWN=1 AFTER='Type the group name'; "+plugin+"restore", "exited with code 2")
 	g.await(func() error { return noOutput(g.kubectl("get jobs --output=name")) })
