@@ -250,7 +250,7 @@ func (b restoreBench) restoreMatching(ctx context.Context, l *lab, full time.Dur
 		const script = "local n = 0 for i = ARGV[1], 2*ARGV[1]-1 do n = n + redis.call(ARGV[2], 'key:' .. i, unpack(ARGV, 3)) end return n"
 		return c.Eval(ctx, script, nil, append([]any{matchedKeys, command}, args...)...).Int64()
 	}
-	store, expires := b.m.temp, time.Now().Add(24*time.Hour).Unix()
+	store, expires := b.dir, time.Now().Add(24*time.Hour).Unix()
 	_, dated := each("EXPIREAT", expires)
 	_, saved := l.run(ctx, "backup", masterName, "--to", store)
 	deleted, err := each("DEL")

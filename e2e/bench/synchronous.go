@@ -90,15 +90,21 @@ func synchronousLine(c speedCase, level string, base, r *endpointResult) string 
 		c.conns, r.ratioTo(base), ms(r.p99), c.op, r.rate(), ms(r.p50), level, base.rate(), ms(base.p50), ms(base.p99))
 }
 
-// setDurability changes the level of the lab's group, and waits until it is in effect.
-func (l *lab) setDurability(ctx context.Context, level fleet.Durability) error {
+// specWith writes the lab's spec with a durability level, and returns its path.
+func (l *lab) specWith(level fleet.Durability) (string, error) {
 	spec, err := os.ReadFile(filepath.Join(l.dir, "spec.toml"))
 	if err != nil {
-		return err
+		return "", err
 	}
 	path := filepath.Join(l.dir, "durability.toml")
 	text := strings.Replace(string(spec), "[[group]]\n", fmt.Sprintf("[[group]]\ndurability = %q\n", level), 1)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+	return path, os.WriteFile(path, []byte(text), 0o600)
+}
+
+// setDurability changes the level of the lab's group, and waits until it is in effect.
+func (l *lab) setDurability(ctx context.Context, level fleet.Durability) error {
+	path, err := l.specWith(level)
+	if err != nil {
 		return err
 	}
 	if _, err := l.run(ctx, "apply", path, "--yes", "--wait"); err != nil {

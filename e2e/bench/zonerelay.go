@@ -74,7 +74,11 @@ func (r *zoneRelay) interpose(ctx context.Context, l *lab) error {
 			return err
 		}
 	}
-	if _, err := l.run(ctx, "apply", filepath.Join(l.dir, "spec.toml"), "--yes"); err != nil {
+	spec, err := l.specWith(fleet.Fast) // the default level would need the proxies, which are still starting
+	if err != nil {
+		return err
+	}
+	if _, err := l.run(ctx, "apply", spec, "--yes"); err != nil {
 		return err
 	}
 	var listening errgroup.Group
@@ -88,7 +92,7 @@ func (r *zoneRelay) interpose(ctx context.Context, l *lab) error {
 	if err := listening.Wait(); err != nil {
 		return err
 	}
-	_, err := l.run(ctx, "verify", "--wait")
+	_, err = l.run(ctx, "verify", "--wait")
 	return err
 }
 
