@@ -11,8 +11,9 @@ import (
 
 // Calls describes what a script or function calls.
 type Calls struct {
-	// whole is the first command that covers a whole database, in upper case.
-	whole string
+	// whole is the first command that covers a whole database and is called by its name, in upper case. mentioned is the
+	// first literal with such a name.
+	whole, mentioned string
 	// indirect is set if the name of some command is not a literal.
 	indirect bool
 }
@@ -20,11 +21,17 @@ type Calls struct {
 // WholeDatabase returns a command that covers a whole database and is called with these arguments, or "".
 func (c Calls) WholeDatabase(args [][]byte) string {
 	name := c.whole
+	if c.indirect {
+		name = cmp.Or(name, c.mentioned)
+	}
 	for i := 0; name == "" && c.indirect && i < len(args); i++ {
 		name = wholeDatabase(string(args[i][:min(len(args[i]), len("RANDOMKEY")+1)]))
 	}
 	return name
 }
+
+// Direct returns only the calls that have a literal name. The others are guesses.
+func (c Calls) Direct() Calls { return Calls{whole: c.whole} }
 
 // wholeDatabase returns the name of a command in upper case if it covers a whole database, and otherwise "".
 func wholeDatabase(name string) string {
@@ -63,10 +70,9 @@ func Script(source string) Calls { return callsIn(tokenize(source)) }
 
 // callsIn examines each use of redis.call and redis.pcall. If one has no literal name, any literal can be that name.
 func callsIn(tokens []token) (c Calls) {
-	var anywhere string
 	for i, t := range tokens {
 		if t.literal {
-			anywhere = cmp.Or(anywhere, wholeDatabase(t.text))
+			c.mentioned = cmp.Or(c.mentioned, wholeDatabase(t.text))
 		}
 		isField := i > 0 && tokens[i-1].is(".", "[") // unlike Lua's own pcall
 		if !isField || t.text != "call" && t.text != "pcall" {
@@ -77,9 +83,6 @@ func callsIn(tokens []token) (c Calls) {
 		} else {
 			c.indirect = true
 		}
-	}
-	if c.indirect {
-		c.whole = cmp.Or(c.whole, anywhere)
 	}
 	return c
 }

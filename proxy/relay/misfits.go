@@ -30,7 +30,7 @@ func Classify(table map[string]redis.Command, commands []traffic.Command) {
 			if unplaced != nil && commands[i].AllShards {
 				unplaced.RefusedCall = c.Name
 			}
-		case isScript && choosesNoShard(parsed):
+		case isScript && lacksKey(parsed):
 			unplaced = &commands[i]
 			if parsed.name == "eval" || parsed.name == "eval_ro" {
 				unplaced.RefusedCall = luascan.Script(c.Args[0]).WholeDatabase(parsed.args[3:])

@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/proxy/luascan"
 )
 
-// A script runs on one master, where KEYS, SCAN and the like silently cover only that shard. A client that declares a
-// key has chosen the shard. Without one it expects a single server, so the relay reads the script and refuses it.
+// A script runs on one master, where KEYS, SCAN and the like silently cover only that shard. A client that uses a
+// hash tag has chosen the shard. Without one it expects a single server, so the relay reads the script and refuses it.
 
 // maxFunctions bounds checkedScripts.functions, where each entry has a copy of its library.
 const maxFunctions = 256
@@ -40,11 +40,14 @@ func (s *session) checkScript(c call) (errText string, known bool) {
 	var calls luascan.Calls
 	switch c.name {
 	case "eval", "eval_ro", "evalsha", "evalsha_ro":
-		if choosesNoShard(c) {
+		if lacksKey(c) {
 			calls, errText = s.scriptCalls(c)
+		} else if len(c.args) > 3 && !slices.ContainsFunc(c.args[3:], hasHashTag) {
+			calls, errText = s.scriptCalls(c)
+			calls = calls.Direct() // most such scripts are harmless, and their data can look like a command
 		}
 	case "fcall", "fcall_ro":
-		if !choosesNoShard(c) {
+		if !lacksKey(c) {
 			break
 		}
 		if s.libraries == nil {
@@ -56,25 +59,30 @@ func (s *session) checkScript(c call) (errText string, known bool) {
 	}
 	if name := calls.WholeDatabase(c.args[min(3, len(c.args)):]); name != "" {
 		errText = fmt.Sprintf("ERR redfleet proxy: this script calls %s, which would cover only one shard of the "+
-			"cluster; send %[1]s as a command, or declare a key to choose the shard", name)
+			"cluster; send %[1]s as a command, or declare a key with a hash tag to choose the shard", name)
 	}
 	return errText, true
 }
 
-// choosesNoShard reports whether a script call has no key, or in its place a pattern without a hash tag.
-func choosesNoShard(c call) bool {
+func hasHashTag(arg []byte) bool {
+	_, rest, _ := bytes.Cut(arg, []byte("{"))
+	return bytes.IndexByte(rest, '}') > 0
+}
+
+// lacksKey reports whether a script call has no key, or in its place a pattern without a hash tag.
+func lacksKey(c call) bool {
 	if len(c.args) < 3 {
 		return false
 	}
 	keys, err := strconv.Atoi(string(c.args[2]))
 	if keys > 0 && len(c.args) > 3 {
-		return bytes.HasSuffix(c.args[3], []byte("*")) && !bytes.Contains(c.args[3], []byte("}"))
+		return bytes.HasSuffix(c.args[3], []byte("*")) && !hasHashTag(c.args[3])
 	}
 	return err == nil && keys == 0
 }
 
-// scriptCalls examines the script of an EVAL or EVALSHA. Servers do not reveal the source of a hash, so the client has
-// to send it again.
+// scriptCalls examines the script of an EVAL or EVALSHA. Servers do not reveal the source of a hash, so a client that
+// declares no key has to send it again.
 func (s *session) scriptCalls(c call) (_ luascan.Calls, errText string) {
 	r := s.relay
 	h, valid := parseScriptHash(c.args[1])
@@ -87,7 +95,8 @@ func (s *session) scriptCalls(c call) (_ luascan.Calls, errText string) {
 		}
 		return *sc.calls, ""
 	}
-	if !valid || s.Scripts.Hashes[h.short()] || s.Scripts.Doubtful { // refused by the server or by provideScripts
+	refusedElsewhere := !valid || s.Scripts.Hashes[h.short()] || s.Scripts.Doubtful // by the server or by provideScripts
+	if refusedElsewhere || !lacksKey(c) {
 		return luascan.Calls{}, ""
 	}
 	if len(r.checked.wanted) == 0 || len(r.checked.wanted) >= maxScripts {

@@ -20,10 +20,13 @@ func TestClusterRefusesScriptThatSeesOneShard(t *testing.T) {
 	c, eval := r.client(), fmt.Sprintf("EVAL %q", listKeys)
 	c.Want("MSET a 1 b 2 c 3", "+OK")
 	for _, step := range [][]string{
-		{eval + " 0 *", oneShard}, {eval + " 1 page:*", oneShard}, {eval + " 1 a *", ":1"}, {eval + " 1 {a}*", ":0"},
-		{"EVALSHA_RO " + hashOf(listKeys) + " 0 *", oneShard}, {"EVALSHA " + hashOf(listKeys) + " 1 c *", ":1"},
+		{eval + " 0 *", oneShard}, {eval + " 1 page:*", oneShard}, {eval + " 1 a *", oneShard},
+		{eval + " 1 {a} *", ":1"}, {eval + " 1 {a}*", ":0"}, {eval + " 1 a {a}*", ":0"}, {eval + " 1 {}a *", oneShard},
+		{"EVALSHA_RO " + hashOf(listKeys) + " 0 *", oneShard}, {"EVALSHA " + hashOf(listKeys) + " 1 c *", oneShard},
+		{"EVALSHA " + hashOf(listKeys) + " 1 {c} *", ":1"},
 		{`EVAL "return redis.call(unpack(ARGV))" 0 keys *`, oneShard},
 		{`EVAL "return redis.call(unpack(ARGV))" 0 echo a`, "a"},
+		{`EVAL "return redis.call(ARGV[1], KEYS[1], ARGV[2])" 1 job set scan`, "+OK"},
 		{"MULTI", "+OK"}, {"DEL a", "+QUEUED"}, {eval + " 0 *", oneShard}, {"EXEC", "-EXECABORT…"}, {"GET a", "1"},
 		{"EVALSHA none 0", "-NOSCRIPT…"}, {"EVAL", "-ERR wrong number…"},
 	} {
