@@ -33,6 +33,8 @@ type ClusterOperation struct {
 	Timeouts int `json:"timeouts,omitempty"`
 	// Fault identifies what an automatic repair was started for. Its counters continue those of the last repair of that fault.
 	Fault string `json:"fault,omitempty"`
+	// Demotes is the UnitStatus.Invocation of the master that a switchover for CodeSpreadMasters replaces.
+	Demotes string `json:"demotes,omitempty"`
 	// Ended is when the last job finished, by the coordinator's clock.
 	Ended time.Time `json:"ended,omitzero"`
 	// Moves lists the slots to migrate. KeysPerSecond limits the rate; 0 means no limit.

@@ -132,7 +132,8 @@ func (c Cluster) nextReturn(shard int, node string) (at time.Time) {
 		moved := slices.ContainsFunc(Moves(op), func(m Move) bool { return m.Shard == shard && m.Moved })
 		switch {
 		case !moved:
-		case op.ByCode() != fleet.CodeSpreadMasters: // a planned move explains why the master has left
+		case op.ByCode() != fleet.CodeSpreadMasters, // a planned move explains why the master has left
+			c.hasExited(shard, op.Cluster.Demotes): // so does a failure of both servers, as in a power cut
 			at, gap = time.Time{}, returnGap
 		case op.To == node:
 			if lasted := op.Since.After(at.Add(returnGap)); lasted {
@@ -142,6 +143,13 @@ func (c Cluster) nextReturn(shard int, node string) (at time.Time) {
 		}
 	}
 	return at
+}
+
+// hasExited reports whether a process that was one of a shard's servers is known to have ended.
+func (c Cluster) hasExited(shard int, invocation string) bool {
+	return invocation != "" && !slices.ContainsFunc(c.shard(shard).Servers, func(i *health.Instance) bool {
+		return i.Report == nil || i.Report.Unit.Invocation == invocation
+	})
 }
 
 // awaitsOldMaster reports whether a shard's previous master is about to be in sync again, as after a reboot of its
@@ -162,6 +170,9 @@ func (c Cluster) nextSpreading(choices []cluster.Choice) (fleet.Operation, bool)
 	shard, to, due := cluster.NextSpread(choices, cluster.ZonesOf(c.Group))
 	op := New("", fleet.BySpreadMasters, c.state.Now, c.Spec.Name, shard)
 	op.Code, op.To, op.Cluster.Failures = fleet.CodeSpreadMasters, to, c.failures()
+	if master := c.shard(shard).Master; master != nil {
+		op.Cluster.Demotes = master.Report.Unit.Invocation
+	}
 	return op, due && op.Cluster.Failures < maxAttempts
 }
 

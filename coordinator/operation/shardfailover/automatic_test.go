@@ -134,6 +134,24 @@ func TestAMasterThatKeepsFailingReturnsEverLater(t *testing.T) {
 	}
 }
 
+func TestAMasterIsNotBlamedForAFailureOfItsWholeShard(t *testing.T) {
+	f := newFixture(1)
+	f.move(1, 1)
+	master := ClusterOf(f.State, at.Group).shard(1).Master.Report
+	master.Unit.Invocation = "first start"
+	step, _ := startAutomatic(f.State, f.options())
+	returned := with(step.Operations[0], []Move{{Shard: 1, Moved: true}})
+	returned.Phase, returned.Since = fleet.OperationDone, f.Now
+	f.Operations[returned.ID] = returned
+	if got := f.own(); got != "" {
+		t.Errorf("the server that failed alone gets its role back at once: %s", got)
+	}
+	master.Unit.Invocation = "second start"
+	if f.own() == "" {
+		t.Error("the masters stay together after both servers have restarted")
+	}
+}
+
 // A node that is offline may never return, so masters on the other nodes are separated without waiting for it.
 func TestOnlyAnOldMasterOnARunningNodeIsAwaited(t *testing.T) {
 	f := newFixture(1)
