@@ -174,6 +174,8 @@ type State struct {
 	Problems map[string]string
 	// Locations is nil except on Kubernetes.
 	Locations *Locations
+	// Alerts are those that a leader last recorded as firing.
+	Alerts []Alert
 }
 
 // WhyUnresponsive returns why a node's agent is considered offline before its session expires, which takes

@@ -41,9 +41,12 @@ const (
 	CodeGroupHealth Code = "group-health"
 	// CodeFlushed is the Event.What of a FLUSHALL or FLUSHDB.
 	CodeFlushed Code = "flushed"
+	// CodeAlertStarted and CodeAlertEnded are the Event.What of an EventAlert.
+	CodeAlertStarted Code = "alert-started"
+	CodeAlertEnded   Code = "alert-ended"
 )
 
-// The codes of Operation.By, for operations that no operator requested.
+// The codes of Operation.By, for operations that no operator requested directly.
 const (
 	// CodeAutoRepair is a cluster repair that the coordinator started.
 	CodeAutoRepair Code = "auto-repair"
@@ -53,6 +56,8 @@ const (
 	CodeSpreadMasters Code = "spread-masters"
 	// CodeUnitStopping is a switchover away from a master that systemd is stopping.
 	CodeUnitStopping Code = "unit-stopping"
+	// CodeMaintain is a step of `redfleet maintain`.
+	CodeMaintain Code = "maintain"
 )
 
 // The codes of a cluster job's error.

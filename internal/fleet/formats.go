@@ -65,6 +65,14 @@ func (e *Event) WhatCode() Code {
 	return cmp.Or(e.Code, codeIf(strings.HasPrefix(e.What, plannedBy), CodeSwitchoverRequested))
 }
 
+// EffectiveSeverity returns e.Severity, or its default. Up to 0.6.0, a failover's event does not say whether it was planned.
+func (e *Event) EffectiveSeverity() Severity {
+	if e.Kind == EventFailover {
+		return cmp.Or(e.Severity, SeverityWarning)
+	}
+	return cmp.Or(e.Severity, SeverityInfo)
+}
+
 // ByCode returns the code of op.By.
 func (op Operation) ByCode() Code {
 	return cmp.Or(op.Code, codeIf(op.By == ByAutoRepair, CodeAutoRepair),

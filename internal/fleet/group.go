@@ -154,8 +154,12 @@ type Event struct {
 	Outage OutageStage `json:"outage,omitempty" view:"always"`
 	// SharedWhy is set if Why can mention other groups, as in an operation on several. Tokens for one group do not get it.
 	SharedWhy bool `json:"shared_why,omitempty" view:"never"`
-	// Kind is `failover`, `sentinel` or `trace`. Most events have none.
+	// Kind is `failover`, `alert`, `summary`, `sentinel` or `trace`. Most events have none.
 	Kind EventKind `json:"kind,omitempty" view:"always"`
+	// Severity is `info`, `notice`, `warning` or `critical`.
+	Severity Severity `json:"severity,omitempty" view:"always"`
+	// Alert is set for `alert` events, whose code is `alert-started` or `alert-ended`.
+	Alert *Alert `json:"alert,omitempty" view:"own"`
 	// Move is set for `failover` events. Marks is set for `sentinel` and `trace` events, as input for `replay`.
 	Move  *Move        `json:"move,omitempty" view:"own"`
 	Marks []TraceEvent `json:"marks,omitempty" view:"own"`
@@ -180,6 +184,10 @@ type EventKind string
 const (
 	// EventFailover records a new master of a group or shard. `redfleet replay` shows the details.
 	EventFailover EventKind = "failover"
+	// EventAlert records the start or the end of an alert. Both have the alert's severity.
+	EventAlert EventKind = "alert"
+	// EventSummary records the result of an operation that an operator requested.
+	EventSummary EventKind = "summary"
 	// EventSentinel carries Sentinel events, such as +sdown.
 	EventSentinel EventKind = "sentinel"
 	// EventTrace carries measurements from an agent, proxy or switchover, without Sentinel events.

@@ -26,6 +26,7 @@ type GroupView struct {
 	Problems   map[string]string   `json:"problems,omitempty"`
 	// Locations is nil except on Kubernetes.
 	Locations *Locations `json:"locations,omitempty"`
+	Alerts    []Alert    `json:"alerts,omitempty"`
 }
 
 // NodeView is a node's goal and report with the instances of one group.
@@ -84,6 +85,7 @@ func (p Parts) GroupView(keys Keys, group, by string) GroupView {
 		v.Control = new(state.Control.visibleUpTo(newest))
 	}
 	v.Operations = requestsOf(state, group)
+	v.Alerts = filter(state.Alerts, func(a *Alert) bool { return a.Group == group })
 	if state.Problems[keys.Spec()] != "" { // the reason can name another group's part
 		v.Problems = with(v.Problems, keys.Spec(), keys.Spec()+" cannot be read; run redfleet verify with a token for the whole fleet to see why")
 	}
@@ -184,7 +186,7 @@ func (v GroupView) WithoutHeartbeat() GroupView {
 func (v GroupView) State(now time.Time) State {
 	state := State{Now: now, Spec: v.Spec, Control: v.Control, Leader: &v.By, Groups: map[string]Group{}, Goals: map[string]Goal{},
 		Reports: map[string]ReportRecord{}, Operations: map[string]Operation{}, Silent: map[string]MissedCheck{}, Problems: v.Problems,
-		Locations: v.Locations}
+		Locations: v.Locations, Alerts: v.Alerts}
 	if v.Group != nil {
 		state.Groups[v.Name] = *v.Group
 	}

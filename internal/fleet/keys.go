@@ -23,6 +23,10 @@ func (k Keys) SpecPart(name string) string { return k.prefix + "spec/" + name }
 // reads or watches the spec covers it.
 func (k Keys) Locations() string { return k.Spec() + ".locations" }
 
+// Alerts returns the key of the AlertRecord, written by the leader. It begins with Spec, because the tokens of every
+// release let coordinators write that prefix and viewers read it.
+func (k Keys) Alerts() string { return k.Spec() + ".alerts" }
+
 // Control returns the control record's key, written by the leader and watched by all agents.
 func (k Keys) Control() string { return k.prefix + "control" }
 

@@ -217,6 +217,8 @@ type RedisReport struct {
 	ReadOnly bool `json:"read_only"`
 	// Loading is set while the dataset is being loaded.
 	Loading bool `json:"loading,omitempty"`
+	// FirstSync is set during a full sync of a replica that has recently started.
+	FirstSync bool `json:"first_sync,omitempty"`
 	// AOFIncomplete is set until a replica has written the AOF that follows a full sync or a start from a snapshot.
 	AOFIncomplete bool `json:"aof_incomplete,omitempty"`
 	// Ending is set during shutdown, while the server blocks writes and waits for its replicas.
@@ -233,6 +235,8 @@ type RedisReport struct {
 	SaveStops bool `json:"save_stops,omitempty"`
 	// Full is set while a master rejects writes with OOM.
 	Full *FullMemory `json:"full,omitempty"`
+	// Capacity is what the server is running out of.
+	Capacity Capacity `json:"capacity,omitzero"`
 	// NoClients is set while the server rejects connections at maxclients.
 	NoClients bool `json:"no_clients,omitempty"`
 	// Barred are the ACL rules that keep a master's clients from writing (NOPERM).

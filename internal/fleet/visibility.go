@@ -128,7 +128,7 @@ func (e Event) VisibleTo(group string) (Event, bool) {
 	if e.Kind == EventAudit && e.Audit != nil {
 		return e.Audit.visibleTo(group).Event(), true
 	}
-	if !slices.Contains([]EventKind{"", EventFailover, EventSentinel, EventTrace}, e.Kind) {
+	if !slices.Contains([]EventKind{"", EventFailover, EventAlert, EventSummary, EventSentinel, EventTrace}, e.Kind) {
 		return Event{}, false
 	}
 	v := visibleFields(e, len(groups) == 1 && !e.SharedWhy)

@@ -13,9 +13,6 @@ import (
 )
 
 const (
-	// A fork needs 1/forkShare of the server's memory for the pages that clients change meanwhile, and at least
-	// 1/minForkShare for page tables and the replica's output buffer.
-	forkShare, minForkShare = 4, 16
 	// slowFsync is the fsync time above which no server is restarted, whatever its baseline.
 	slowFsync = 512 * time.Millisecond
 	// slowerBy is the tolerated slowdown, as a multiple of the baseline.
@@ -44,23 +41,12 @@ func (g group) gateBeforeRestart(serversAndMasters []instance) string {
 	return ""
 }
 
-// forkMemory returns the free memory that a server needs on a node or in a container of the given size.
-//
-// A server that fills half to three quarters of it has a reserve of at least a third of its own size, and is sized as the
-// manual says. The agent, the sentinel and fragmentation always take a part of that reserve, so only the minimum must be free.
-func forkMemory(used, size int64) int64 {
-	if used >= size/2 && used <= size/4*3 {
-		return used / minForkShare
-	}
-	return used / forkShare
-}
-
 func resourceFaults(m fleet.Measurements, nodeMemory int64) faults {
 	f := saveFaults(m)
 	if m.FreeDisk < m.Used {
 		f[fleet.GateDisk] = fmt.Sprintf("has %s of free disk space, but needs %s for a copy of its data", text.Bytes(m.FreeDisk), text.Bytes(m.Used))
 	}
-	if fork := forkMemory(m.Used, nodeMemory); m.FreeMemory < fork {
+	if fork := fleet.ForkMemory(m.Used, nodeMemory); m.FreeMemory < fork {
 		f[fleet.GateMemory] = fmt.Sprintf("has %s of free memory, but needs %s for a fork", text.Bytes(m.FreeMemory), text.Bytes(fork))
 	}
 	if m.Fsync.Std() > slowFsync {

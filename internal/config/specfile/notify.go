@@ -35,7 +35,10 @@ type Receiver struct {
 	// Groups selects only events that concern these groups, which excludes node and fleet events.
 	// Default: all.
 	Groups []string `toml:"groups,omitempty"`
-	// Kinds selects only these event kinds: `failover`, `audit`, [`sentinel`,
+	// MinSeverity selects only events of at least this [severity](docs/guides/monitoring.md#choose-the-messages):
+	// `info`, `notice`, `warning` or `critical`. Default: all.
+	MinSeverity fleet.Severity `toml:"min_severity,omitempty"`
+	// Kinds selects only these event kinds: `failover`, `alert`, `summary`, `audit`, [`sentinel`,
 	// `trace`](docs/guides/web-ui.md#replay-events), or `other` for events without a kind. Default:
 	// all.
 	Kinds []string `toml:"kinds,omitempty"`
@@ -61,6 +64,9 @@ func (r Receiver) Limit() time.Duration { return cmp.Or(r.Timeout, defaultNotify
 func (r Receiver) Wants(e fleet.Event) bool {
 	kind := cmp.Or(string(e.Kind), OtherKind)
 	if slices.Contains(r.ExceptKinds, kind) || len(r.Kinds) > 0 && !slices.Contains(r.Kinds, kind) {
+		return false
+	}
+	if e.EffectiveSeverity().Rank() < r.MinSeverity.Rank() {
 		return false
 	}
 	return len(r.Groups) == 0 || slices.ContainsFunc(e.Groups(), func(g string) bool { return slices.Contains(r.Groups, g) })
@@ -140,7 +146,11 @@ func (ch *checks) filters(at string, r Receiver) {
 	for i, group := range r.Groups {
 		ch.name(element(at+".groups", i), "a group", group)
 	}
-	known := []string{string(fleet.EventFailover), string(fleet.EventAudit), string(fleet.EventSentinel), string(fleet.EventTrace), OtherKind}
+	if r.MinSeverity != "" {
+		ch.oneOf(at+".min_severity", string(r.MinSeverity), stringsOf(fleet.Severities()...))
+	}
+	known := stringsOf(fleet.EventFailover, fleet.EventAlert, fleet.EventSummary, fleet.EventAudit, fleet.EventSentinel,
+		fleet.EventTrace, OtherKind)
 	for key, kinds := range map[string][]string{"kinds": r.Kinds, "except_kinds": r.ExceptKinds} {
 		for i, kind := range kinds {
 			ch.oneOf(element(at+"."+key, i), kind, known)
@@ -154,6 +164,13 @@ func (ch *checks) filters(at string, r Receiver) {
 	if len(r.Kinds) > 0 && len(r.ExceptKinds) > 0 {
 		ch.addf(at+".except_kinds", "kinds is also set, which already excludes all other kinds; keep one of them")
 	}
+}
+
+func stringsOf[T ~string](values ...T) (all []string) {
+	for _, v := range values {
+		all = append(all, string(v))
+	}
+	return all
 }
 
 func commentedReceivers(all []Receiver) string {
@@ -177,7 +194,8 @@ func receiverNotes() []keyNote {
 		{"authorization_file", "The files with a webhook's Authorization header, and with the secret that signs each\nrequest (whsec_…). Other users may not read them.", `"/etc/redfleet/notify.authorization"`},
 		{"secret_file", "", `"/etc/redfleet/notify.secret"`},
 		{"groups", "Only the events that name one of these groups. Default: all events.", `["sessions"]`},
-		{"kinds", "Only these kinds, or all but these: failover, audit, sentinel, trace, other.", `["failover"]`},
+		{"min_severity", "With notice, only alerts, unplanned failovers, possible losses of data and one summary for\neach planned operation. Default: all events.", `"notice"`},
+		{"kinds", "Only these kinds, or all but these: failover, alert, summary, audit, sentinel, trace, other.", `["failover"]`},
 		{"except_kinds", "", `["sentinel", "trace"]`},
 		{"timeout", "How long one try may take: up to 5m.", `"10s"`},
 	}

@@ -107,6 +107,9 @@ func (ca *Cache) StateOf(name string, entries []consul.Entry, now time.Time) fle
 		case e.Key == keys.Locations():
 			l, _ := Decode[fleet.Locations](e.Key, e.Value) // empty on failure, which must not stop the coordinator
 			state.Locations = &l
+		case e.Key == keys.Alerts():
+			rec, _ := Decode[fleet.AlertRecord](e.Key, e.Value) // the leader replaces an unreadable one
+			state.Alerts = rec.Firing
 		case e.Key == keys.Control():
 			if c, ok := decode[fleet.Control](&state, e); ok {
 				state.Control = &c
@@ -253,6 +256,10 @@ func Events(keys fleet.Keys, group string, entries []consul.Entry) map[string]fl
 				out[fleet.Base(entry.Key)] = e
 			}
 		}
+	}
+	for id, e := range out {
+		e.Severity = e.EffectiveSeverity()
+		out[id] = e
 	}
 	return out
 }
