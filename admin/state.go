@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/clusterjobs"
 	"github.com/redfleet/redfleet/coordinator/operation/datacopy"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -206,13 +207,18 @@ func (s *Session) SealingKey(ctx context.Context, now fleet.State) (secret.Key, 
 // RecordEvent records a change to a group's data as an event, and so in the audit log, even if ctx is
 // canceled.
 func (s *Session) RecordEvent(ctx context.Context, group, what, why string) error {
+	s.AuditGroup(group)
+	return s.writeEvent(ctx, fleet.Event{At: time.Now(), Group: group, What: what, Why: why})
+}
+
+func (s *Session) writeEvent(ctx context.Context, e fleet.Event) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
 	if err := s.Connect(); err != nil {
 		return err
 	}
-	s.AuditGroup(group)
-	event, err := records.Encode(fleet.Event{At: time.Now(), Who: s.Caller.Name, Group: group, What: what, Why: why})
+	e.Who = s.Caller.Name
+	event, err := records.Encode(e)
 	if err == nil {
 		_, err = s.Consul.Txn(ctx, consul.Create(fleet.KeysOf(s.Fleet).Event(ulid.Make().String()), event))
 	}
@@ -268,6 +274,7 @@ func (s *Session) BeginCopy(ctx context.Context, kind fleet.OperationKind, group
 			op.Result = []byte(fleetstatus.PartialData)
 		}
 		if write() == nil { // even if ctx is done
+			_ = s.writeEvent(ctx, kinds.All().Summary(op)) // the command's own output has the result
 			return
 		}
 		if err := s.WithRetry(ctx, func(context.Context) error { return write() }); err != nil {

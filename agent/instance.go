@@ -5,6 +5,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/evidence"
 	"github.com/redfleet/redfleet/agent/flushes"
+	"github.com/redfleet/redfleet/agent/metrics"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -15,6 +16,8 @@ type instanceState struct {
 	flushes flushes.Watch
 	// meter measures the server during a rollout.
 	meter meter
+	// capacity finds what the server is running out of.
+	capacity metrics.CapacityMeter
 	// replay is set from the beginning of a replay until the start that it precedes.
 	replay *replayJob
 

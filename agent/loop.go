@@ -239,7 +239,7 @@ func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]obse
 		if e, due := a.instances.Of(g.ID).flushes.Observe(a.now(), &g, a.cfg.Node, s.Info); due {
 			a.pub.RecordEvent(e)
 		}
-		s.Measurements = a.measure(ctx, g, s)
+		s.Measurements, s.Capacity = a.measure(ctx, g, s), a.capacity(g, s)
 		seen[g.ID], facts.Instances[g.ID] = s, s.Facts
 	}
 	for _, g := range a.goal.Instances {

@@ -20,6 +20,8 @@ const (
 	// outcomeTimeout limits the wait for a switchover's outcome, and explainTimeout the queries to the old master. Both
 	// delay a failover's event, which the coordinator records itself after 10 s.
 	outcomeTimeout, explainTimeout = 5 * time.Second, 3 * time.Second
+	// shardOutcomeTimeout is shorter, because a shard's switchover records only its outcome, so every failover waits for one.
+	shardOutcomeTimeout = 2 * time.Second
 	// pingTimeout is short, because the old master's node is often down.
 	pingTimeout = 200 * time.Millisecond
 	// recentRestart is the uptime below which an old master is assumed to have been down.
@@ -53,8 +55,10 @@ func (a *agent) reportRoleChanges(ctx context.Context, seen map[fleet.InstanceID
 				"Redis Cluster promoted a replica")
 			if c := seen[g.ID].Cluster; c != nil && c.Slots.Count() == 0 { // a reset, not a failover
 				e.Kind, e.Move = "", nil
+				a.pub.RecordEvent(e)
+				continue
 			}
-			a.pub.RecordEvent(e)
+			a.reportShardFailover(ctx, e)
 		case info.Role == fleet.RoleMaster && known && from.Addr != g.Addr:
 			a.reportFailover(ctx, g, from, info, slices.Contains(a.localSentinel(g, seen).WasDown, from.Addr))
 		default:
@@ -67,7 +71,7 @@ func (a *agent) reportRoleChanges(ctx context.Context, seen map[fleet.InstanceID
 // is the new master's.
 func (a *agent) reportFailover(ctx context.Context, g fleet.InstanceGoal, from fleet.Member, info *redis.Info, countedOut bool) {
 	e, uptime := fleet.Move{From: from.Node, To: a.cfg.Node, ReplID: info.ReplID}.Event(g.Group, ""), info.Uptime
-	e.At = a.now()
+	e.At, e.Severity = a.now(), fleet.SeverityWarning
 	claim, _, held := a.claims.Active(g)
 	if held && claim.Master == from.Addr {
 		e.Why = fmt.Sprintf("%s on %s exited, and its agent requested a failover from the sentinel on %s", g.ID, from.Node, claim.Sentinel)
@@ -80,7 +84,7 @@ func (a *agent) reportFailover(ctx context.Context, g fleet.InstanceGoal, from f
 	a.background.Go(func() {
 		switch command, pending := a.awaitSwitchover(ctx, e); {
 		case command != "":
-			e.Why = command
+			e.Why, e.Severity = command, fleet.SeverityInfo
 		case pending && !countedOut:
 			e.Why = "cause unconfirmed: a switchover was requested, but has not reported this promotion"
 		case g.Synchronous > 0:
@@ -92,6 +96,17 @@ func (a *agent) reportFailover(ctx context.Context, g fleet.InstanceGoal, from f
 			if reply := pingError(asked, via, from.Addr, password); reply != "" {
 				e.Why = fmt.Sprintf("automatic Sentinel failover: %s (%s) is running but answers %s", from.Node, from.Addr, reply)
 			}
+		}
+		a.pub.RecordEvent(e)
+	})
+}
+
+// reportShardFailover records the event e of a shard's failover, once it is known whether a switchover caused it.
+func (a *agent) reportShardFailover(ctx context.Context, e fleet.Event) {
+	e.At, e.Severity = a.now(), fleet.SeverityWarning
+	a.background.Go(func() {
+		if command, _ := a.awaitSwitchover(ctx, e); command != "" {
+			e.Why, e.Severity = command, fleet.SeverityInfo
 		}
 		a.pub.RecordEvent(e)
 	})
@@ -132,10 +147,15 @@ func unplannedFailoverReason(from fleet.Member, down bool) string {
 // awaitSwitchover returns the command whose switchover caused failover e. While a switchover has no outcome, it waits for
 // it, and sets pending if none arrives. It returns "" if Consul, which such commands need, is unreachable.
 func (a *agent) awaitSwitchover(ctx context.Context, e fleet.Event) (command string, pending bool) {
-	ctx, cancel := context.WithTimeout(ctx, outcomeTimeout)
+	timeout, ofShard := outcomeTimeout, e.Move.Shard > 0
+	if ofShard {
+		timeout = shardOutcomeTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	check := func(entries []consul.Entry) {
-		if command, pending = replay.Cause(records.Events(a.keys, e.Group, entries), e); !pending {
+		command, pending = replay.Cause(records.Events(a.keys, e.Group, entries), e)
+		if pending = pending || ofShard && command == ""; !pending {
 			cancel()
 		}
 	}

@@ -40,6 +40,8 @@ type Options struct {
 	Wake func(ctx context.Context, agent fleet.Report, epoch uint64) error
 	// EnginePaths locates the engines and modules that verify backups.
 	EnginePaths engine.Paths
+	// ConsulHealth, if set, returns the latest health of Consul, or nil. It must not block.
+	ConsulHealth func() *fleet.ConsulHealth
 	// Hook lets tests interrupt each labeled effect. It is nil in production.
 	Hook effect.Hook
 	// The simulation replaces these. Nil means the real network, crypto/rand and random jitter.
@@ -87,9 +89,9 @@ func Run(ctx context.Context, o Options) error {
 		effects: effect.New(o.Hook), log: o.Log, now: time.Now, random: random, ids: ulid.Monotonic(random, 0),
 		journaled: o.Journaled, forgetGap: o.ForgetGap, ephemeral: o.Ephemeral,
 		network: redis.Network{Dialer: o.Dialer}, stores: o.Config.Backup, https: o.Config.HTTPS,
-		enginePaths: o.EnginePaths,
-		wake:        o.Wake,
-		newUUID:     func() string { return uuid.Must(uuid.NewRandomFromReader(random)).String() },
+		enginePaths: o.EnginePaths, consulHealth: o.ConsulHealth,
+		wake:    o.Wake,
+		newUUID: func() string { return uuid.Must(uuid.NewRandomFromReader(random)).String() },
 	}
 	defer d.background.Wait()
 	defer d.notify.Stopping()

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation/drain"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
@@ -27,10 +26,10 @@ func newHealthTracker() healthTracker {
 		masters: masterTracker{master: map[string]string{}, unrecorded: map[string]fleet.Event{}}}
 }
 
-// update assesses state. It returns an event for each node that was lost or has returned, and then for each group that
+// update takes the assessments of state. It returns an event for each node that was lost or has returned, and then for each group that
 // changed state or lost its master. A lost node's event stands for all groups that it merely degrades.
-func (h *healthTracker) update(state fleet.State, now time.Time) []fleet.Event {
-	previous, all := maps.Clone(h.groups), assess.Fleet(state)
+func (h *healthTracker) update(state fleet.State, all []fleet.Assessment, now time.Time) []fleet.Event {
+	previous := maps.Clone(h.groups)
 	for _, a := range all {
 		h.groups[a.Name] = a
 		rec, recorded := state.Groups[a.Name]

@@ -5,6 +5,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -35,7 +36,7 @@ func TestLostNodeIsOneHeadline(t *testing.T) {
 		for _, edit := range c.passes {
 			state := at.Healthy(fleet.Sentinel, 3)
 			edit(state)
-			for _, e := range h.update(state, state.Now) {
+			for _, e := range h.update(state, assess.Fleet(state), state.Now) {
 				got = append(got, e.Group+"@"+e.Node+" "+e.What+" ["+string(e.Code)+"]")
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/sirupsen/logrus"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/backups"
 	"github.com/redfleet/redfleet/coordinator/groupview"
 	"github.com/redfleet/redfleet/coordinator/mirror"
@@ -76,6 +77,8 @@ type daemon struct {
 	// term does not wait for.
 	stores     specfile.BackupConfig
 	background sync.WaitGroup
+	// consulHealth is Options.ConsulHealth.
+	consulHealth func() *fleet.ConsulHealth
 }
 
 // term is one period of leadership, from acquiring the lease to losing it.
@@ -106,6 +109,7 @@ type term struct {
 	restore restoreState
 
 	comparisons comparisons
+	alerting    alerting
 }
 
 // newTerm returns a new term.
@@ -203,6 +207,9 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.MissedCh
 		if !t.nextReturn.IsZero() {
 			wait = min(wait, max(t.nextReturn.Sub(t.now()), retryDelay))
 		}
+		if t.alerting.tracker != nil {
+			wait = min(wait, max(t.alerting.tracker.Wait(t.now(), wait), retryDelay))
+		}
 		timer.Reset(t.timers.untilReplacement(wait))
 	}
 }
@@ -267,7 +274,7 @@ func (t *term) reconcile(ctx context.Context, entries []consul.Entry) (settled b
 	if err := t.createEmptyKeys(ctx, entries, state, p); err != nil {
 		return false, err
 	}
-	if err := t.events.record(ctx, slices.Concat(t.healthEvents(entries, state), refused, t.backups.Events())); err != nil {
+	if err := t.events.record(ctx, slices.Concat(t.healthEvents(ctx, entries, state), refused, t.backups.Events())); err != nil {
 		t.log.WithError(err).Warn("events were not recorded")
 	}
 	if err := errors.Join(t.events.prune(ctx, byArrival(t.keys, entries)), t.removeObsoleteOffers(ctx, entries, state)); err != nil {
@@ -278,6 +285,9 @@ func (t *term) reconcile(ctx context.Context, entries []consul.Entry) (settled b
 	}
 	if !p.Empty() {
 		return false, nil
+	}
+	if err := t.writeAlerts(ctx, state); err != nil {
+		return false, err
 	}
 	return allServing(state), t.writeBackupStatus(ctx, entries, state)
 }
@@ -306,13 +316,14 @@ func (t *term) setHalted(reason string) {
 	t.halted = reason
 }
 
-// healthEvents returns the events for changes in health since the last pass.
-func (t *term) healthEvents(entries []consul.Entry, state fleet.State) (events []fleet.Event) {
+// healthEvents returns the events for changes in health and alerts since the last pass.
+func (t *term) healthEvents(ctx context.Context, entries []consul.Entry, state fleet.State) (events []fleet.Event) {
 	if !t.awaitsReports(state) {
 		if len(t.health.groups) == 0 {
 			t.health.outages.recall(records.Events(t.keys, "", entries))
 		}
-		events = t.health.update(state, t.now())
+		groups := assess.Fleet(state)
+		events = slices.Concat(t.health.update(state, groups, t.now()), t.alertEvents(ctx, state, groups))
 	}
 	return append(events, t.health.masters.dueEvents(t.keys, entries, t.now())...)
 }

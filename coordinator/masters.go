@@ -66,6 +66,10 @@ func (m *masterTracker) dueEvents(keys fleet.Keys, entries []consul.Entry, now t
 			delete(m.unrecorded, key)
 		case now.Sub(e.At) >= agentEventTimeout:
 			delete(m.unrecorded, key)
+			e.Severity = fleet.SeverityWarning
+			if command, _ := replay.Cause(records.Events(keys, e.Group, entries), e); command != "" {
+				e.Severity = fleet.SeverityInfo
+			}
 			out = append(out, e)
 		}
 	}

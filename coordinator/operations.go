@@ -57,6 +57,7 @@ func (t *term) advanceOperations(ctx context.Context, entries []consul.Entry, st
 		begin()
 		return false, nil
 	}
+	step.Events = append(step.Events, kinds.All().Summaries(state, step)...)
 	events, err := t.events.eventOps(step.Events)
 	if err != nil {
 		return false, err

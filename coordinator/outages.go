@@ -78,7 +78,7 @@ func unexplained(state fleet.State, unhealthy []fleet.Assessment) map[string]boo
 	harmless := []assess.ProblemKind{assess.NotFormed, assess.OperationHalted, assess.Drift, assess.MastersTogether,
 		assess.ZoneRedundancyLost, assess.BackupFailing, assess.BackupLate, assess.CertificateEnds}
 	out := map[string]bool{}
-	for _, t := range assess.Problems(state, unhealthy) {
+	for _, t := range assess.Faults(state, unhealthy) {
 		if !slices.Contains(harmless, t.Kind) && !switchoverExplains(state, t) {
 			out[t.Group] = true
 		}

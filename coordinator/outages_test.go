@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/redfleet/redfleet/coordinator/assess"
 	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -59,7 +60,7 @@ func TestOutages(t *testing.T) {
 			state := at.Healthy(fleet.Sentinel, 3)
 			state.Operations = map[string]fleet.Operation{}
 			edit(state)
-			for _, e := range h.update(state, state.Now) {
+			for _, e := range h.update(state, assess.Fleet(state), state.Now) {
 				if history[fmt.Sprintf("%03d", len(history))] = e; e.Outage != "" {
 					got = append(got, string(e.Outage)+": "+e.What)
 				}
@@ -75,11 +76,11 @@ func TestClusterSettlesAfterASwitchover(t *testing.T) {
 	t.Parallel()
 	for ago, want := range map[time.Duration]fleet.OutageStage{time.Second: "", gossipTime: fleet.OutageDegraded} {
 		h, state := newHealthTracker(), at.HealthyCluster(3, 3, 1)
-		h.update(state, state.Now)
+		h.update(state, assess.Fleet(state), state.Now)
 		at.At(state, at.ShardMember(state, 1, 1)).Redis.Link = "down"
 		state.Operations = map[string]fleet.Operation{"1": {Kind: fleet.OperationShardFailover, Groups: []string{at.Group},
 			Phase: fleet.OperationDone, Since: state.Now.Add(-ago)}}
-		if events := h.update(state, state.Now); len(events) != 1 || events[0].Outage != want {
+		if events := h.update(state, assess.Fleet(state), state.Now); len(events) != 1 || events[0].Outage != want {
 			t.Errorf("after %s: %+v, want the stage %q", ago, events, want)
 		}
 	}

@@ -60,6 +60,7 @@ func Status(ctx context.Context, c *admin.Client, r StatusRequest, ui admin.UI) 
 func statusOf(s *admin.Session, state admin.State, group string) *fleetstatus.Status {
 	shown := state.Only(group)
 	status := fleetstatus.NewStatus(state.Name, shown.Groups).WithFleet(shown.Records)
+	status.Alerts = firingAlerts(state, group)
 	if !s.IsGroupScoped() { // a group's token cannot see the spares
 		status.Replacements, status.Advice = spare.Status(state.Records, group), spare.Advice(state.Records, group)
 	}

@@ -68,8 +68,12 @@ func (r *Recorder) recordSiteEvent(g fleet.InstanceGoal, s converge.Step) {
 		site.Stop:   "stopped replicating from the other site to protect its data",
 		site.Depose: "stopped the master of the other site",
 	}[s.Site.Do]
+	e := fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s %s", g.ID, r.Node, what), Why: s.Reason}
+	if s.Site.Do == site.Keep { // the other site may lack some of that data
+		e.Severity = fleet.SeverityWarning
+	}
 	if what != "" {
-		r.Report(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s %s", g.ID, r.Node, what), Why: s.Reason})
+		r.Report(e)
 	}
 }
 
@@ -208,7 +212,7 @@ func KeyLoss(g fleet.InstanceGoal, node string, s observe.Seen) (e fleet.Event, 
 	if s.Info.Role != fleet.RoleMaster || was.Keys-has <= was.Keys/100 {
 		return e, false
 	}
-	return fleet.Event{Group: g.Group,
+	return fleet.Event{Group: g.Group, Severity: fleet.SeverityCritical,
 		What: fmt.Sprintf("%s on %s restarted as the master with %d keys, but its replica %s had %d", g.ID, node, has,
 			was.Addr, was.Keys),
 		Why: "the other keys were not on its disk; those that had not expired are lost when the replicas sync"}, true

@@ -7,6 +7,7 @@ package flushes
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -167,7 +168,11 @@ func (w *Watch) event(g *fleet.InstanceGoal, node string) fleet.Event {
 		_, shard := g.Cluster.Own()
 		what, shards = fmt.Sprintf("%s, in shard %d", what, shard.Number), " (or the earliest time of all shards)"
 	}
-	return fleet.Event{Group: g.Group, Code: fleet.CodeFlushed, What: what,
+	severity := fleet.SeverityWarning
+	if isCache := strings.HasPrefix(strings.ToLower(g.Config.Value("maxmemory-policy")), "allkeys-"); isCache {
+		severity = fleet.SeverityInfo
+	}
+	return fleet.Event{Group: g.Group, Code: fleet.CodeFlushed, Severity: severity, What: what,
 		Why: fmt.Sprintf("with a backup log, restore --to %s%s returns the data from before %s; "+
 			"if it came through a proxy, an admin can see the client with: redfleet clients %s",
 			w.before.UTC().Format(time.RFC3339), shards, first, g.Group)}

@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/metrics"
+	"github.com/redfleet/redfleet/internal/sys/osdep"
 )
 
 // scrapeTimeout is the total timeout per instance. Instances are queried concurrently, so it also bounds
@@ -29,6 +30,8 @@ type Target struct {
 	// Network connects to the instance in TLS mode Way. The zero value is the host's network.
 	Network redis.Network
 	Way     fleet.TLSMode
+	// Dir is a server's data directory, if it is known.
+	Dir string
 }
 
 func (t Target) sameLogin(other Target) bool {
@@ -84,7 +87,16 @@ func (e *Exporter) Collect(ctx context.Context, out metrics.Samples) {
 			out = out.With("shard", t.Shard)
 		}
 		answers[i].emit(out)
+		emitDisk(out, t.Dir)
 		answers[i] = scrapeResult{}
+	}
+}
+
+// emitDisk emits the space on the file system of dir, also while its server is down.
+func emitDisk(out metrics.Samples, dir string) {
+	if free, size, err := osdep.DiskSpace(dir); err == nil {
+		out.Gauge("redfleet_disk_free_bytes", "Free space on the file system of the server's data directory.", float64(free))
+		out.Gauge("redfleet_disk_size_bytes", "Size of that file system.", float64(size))
 	}
 }
 

@@ -8,7 +8,7 @@
 // master of each replica, so that the history outlasts the master's node.
 //
 // Meter measures what rollout gates need: error rate, latency, free memory, and disk space and speed. It runs only while
-// the goal requests it.
+// the goal requests it. CapacityMeter always runs, and finds what a server is running out of.
 package metrics
 
 import (
@@ -22,6 +22,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/agent/secrets"
 	"github.com/redfleet/redfleet/internal/config/specfile"
@@ -94,6 +95,9 @@ func (svc *Service) Update(goal *fleet.Goal, seen map[fleet.InstanceID]observe.S
 		}
 		t := Target{ID: g.ID, Group: g.Group, Kind: g.Kind, Addr: g.Addr, Password: svc.Secrets.Of(g).Shown, Way: g.TLS,
 			Network: svc.Observer.Via(g).For(fleet.ForMetrics, svc.Secrets.OwnUsers(g))}
+		if g.Kind == fleet.KindRedis && !seen[g.ID].Unmoved {
+			t.Dir = apply.Dir(svc.Config.DataDir, g.ID)
+		}
 		if g.Cluster != nil {
 			_, shard := g.Cluster.Own()
 			t.Shard = strconv.Itoa(shard.Number)

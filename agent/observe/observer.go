@@ -134,6 +134,8 @@ type Seen struct {
 	Overflow string
 	// Full is set while a master is out of memory for writes.
 	Full *fleet.FullMemory
+	// Capacity is what the server is running out of.
+	Capacity fleet.Capacity
 	// Measurements is set while the goal requests measurements.
 	Measurements *fleet.Measurements
 	// Drift lists the directives whose live values differ from the rendered ones.

@@ -92,11 +92,13 @@ func (ro *round) reportDiscarded(ctx context.Context, history []newest.Span) {
 		path, err = keep(ro.dir, time.Now())
 		return err
 	})
-	e := fleet.Event{Group: ro.goal.Group, Why: "the sync had replaced its files before they could be kept, or it had none"}
+	e := fleet.Event{Group: ro.goal.Group, Severity: fleet.SeverityCritical,
+		Why: "the sync had replaced its files before they could be kept, or it had none"}
 	switch server := fmt.Sprintf("%s on %s", ro.goal.ID, ro.node); {
 	case loss.Unrelated:
 		e.What = "a sync replaced the data of " + server + ", which had a history that its new master does not share"
 	case loss.Possible:
+		e.Severity = fleet.SeverityWarning
 		e.What = "kept the old files of " + server + " as a precaution, because their position could not be compared exactly with the new master's"
 	default:
 		e.What = fmt.Sprintf("a sync discarded about %d bytes of writes that %s had and its new master lacks", loss.Bytes, server)

@@ -7,6 +7,7 @@ import (
 	"math/bits"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -15,6 +16,9 @@ import (
 
 // minLag is the lag in bytes below which a replica counts as in sync.
 const minLag = 64 << 10
+
+// firstSyncTime is how long after its start a replica is expected to need a full sync.
+const firstSyncTime = 30 * time.Minute
 
 // maxRulesBytes limits the ACL rules in a report, in bytes.
 const maxRulesBytes = 200
@@ -32,7 +36,7 @@ func Redis(s observe.Seen) *fleet.RedisReport {
 	r.AOFError, r.SaveError = i.AOF && !i.AOFOK, !i.SaveOK
 	r.SaveStops, r.Full = r.SaveError && i.SaveStops, s.Full
 	r.Measurements, r.Cluster, r.NoClients = s.Measurements, s.Cluster, i.Refuses
-	r.EngineBugs = s.EngineBugs
+	r.EngineBugs, r.Capacity = s.EngineBugs, s.Capacity
 	if facts := s.Facts.Redis; facts != nil {
 		r.AwaitsModules = facts.AwaitsModules && facts.Priority == 0 && !facts.Electable
 	}
@@ -46,6 +50,7 @@ func Redis(s observe.Seen) *fleet.RedisReport {
 			r.Link = "up"
 		}
 		r.RejectsWrites = s.RejectsWrites
+		r.FirstSync = i.SyncInProgress && i.Uptime < firstSyncTime
 		r.LacksKeys, r.Skipped = s.LacksKeys, s.Facts.Redis != nil && s.Facts.Redis.Skipped
 	}
 	for _, rep := range i.Replicas {

@@ -22,10 +22,10 @@ func (s *site) serveAPI() string {
 	s.t.Helper()
 	address := consultest.FreeAddr(s.t)
 	log, _ := test.NewNullLogger()
-	stop, err := daemon.StartServices(s.t.Context(), newApp(), specfile.CoordinatorConfig{Fleet: "shop", Name: "c1", KeyFile: s.keyFile, HTTP: address, Metrics: specfile.Off,
+	services, err := daemon.StartServices(s.t.Context(), newApp(), specfile.CoordinatorConfig{Fleet: "shop", Name: "c1", KeyFile: s.keyFile, HTTP: address, Metrics: specfile.Off,
 		Consul: specfile.ConsulConfig{Address: s.address}}, log)
 	errtest.Must(s.t, err)
-	s.t.Cleanup(stop)
+	s.t.Cleanup(services.Stop)
 	waittest.NoError(s.t, waittest.Limit, func() error {
 		got := redfleet(s.t, "operations", "--api", address)
 		if got.code != exitUnreachable {

@@ -35,10 +35,10 @@ func guardedAPI(t *testing.T, acl *consultest.ACL) (base string) {
 	t.Helper()
 	_, port, _ := net.SplitHostPort(consultest.FreeAddr(t))
 	log, _ := test.NewNullLogger()
-	stop, err := daemon.StartServices(t.Context(), newApp(), specfile.CoordinatorConfig{Fleet: "shop", Name: "c1", KeyFile: newSite(t).keyFile, HTTP: "0.0.0.0:" + port, Metrics: specfile.Off,
+	services, err := daemon.StartServices(t.Context(), newApp(), specfile.CoordinatorConfig{Fleet: "shop", Name: "c1", KeyFile: newSite(t).keyFile, HTTP: "0.0.0.0:" + port, Metrics: specfile.Off,
 		Consul: specfile.ConsulConfig{Address: acl.Addr, TokenFile: acl.RootFile(t)}}, log)
 	errtest.Must(t, err)
-	t.Cleanup(stop)
+	t.Cleanup(services.Stop)
 	waittest.For(t, waittest.Limit, "the API listens beyond 127.0.0.1", func() bool {
 		c, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", "127.0.0.2:"+port)
 		return err == nil && c.Close() == nil

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redfleet/redfleet/coordinator/alerts"
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
@@ -39,6 +40,8 @@ type Fleet struct {
 	Leader      *string       `json:"leader,omitempty"`
 	Halted      string        `json:"halted,omitempty"`
 	Failed      []fleet.Check `json:"failed"`
+	// Alerts lists the alerts that are firing, the most urgent first. One that a node causes in several groups is listed once.
+	Alerts []fleet.Alert `json:"alerts,omitempty"`
 	// Coordinators lists the running coordinators.
 	Coordinators []string `json:"coordinators,omitempty"`
 	// AsOf is omitted until Consul first responds.
@@ -80,6 +83,7 @@ func fleetSnapshot(name string, snap *snapshot.Snapshot) Snapshot {
 	}
 	d.Fleet.Halted = fleetstatus.WhyHalted(snap.State)
 	d.Fleet.Failed = append(d.Fleet.Failed, fleetstatus.New(snap.State, nil).WithBinaries(snap.State).Failed()...)
+	d.Fleet.Alerts = alerts.Merge(name, alerts.Firing(name, snap.State, snap.Groups))
 	d.add(name, snap.State, snap.Groups, snap.ReportChanged)
 	for node, n := range d.Nodes {
 		n.Spare = snap.State.IsSpare(node)
@@ -99,6 +103,8 @@ func fleetSnapshot(name string, snap *snapshot.Snapshot) Snapshot {
 func groupsSnapshot(name string, snap *snapshot.Snapshot, groups []string) Snapshot {
 	d, parts := emptySnapshot(snap), snap.State.Parts()
 	known := parts.Groups()
+	hidden := func(a fleet.Alert) bool { return !slices.Contains(groups, a.Group) }
+	d.Fleet.Alerts = alerts.Merge(name, slices.DeleteFunc(alerts.Firing(name, snap.State, snap.Groups), hidden))
 	for _, group := range groups {
 		if !slices.Contains(known, group) {
 			continue

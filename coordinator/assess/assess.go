@@ -60,6 +60,8 @@ func Group(state fleet.State, name string) fleet.Assessment {
 	a.Warnings = append(a.Warnings, cutoverWarnings(state.Groups[name].Cutover)...)
 	a.Warnings = append(a.Warnings, state.PreferenceWarnings(g)...)
 	a.Warnings = append(a.Warnings, health.MemoryWarnings(state, g)...)
+	servers := capacities(state, g.Name, g.AllNodes())
+	a.Warnings, a.Evicting = append(a.Warnings, capacityWarnings(servers)...), slices.ContainsFunc(servers, isEvicting)
 	if v.master != nil {
 		a.Master = &fleet.MasterStatus{Node: v.master.node, Addr: v.master.addr}
 	}

@@ -40,6 +40,17 @@ const (
 	BackupFailing      ProblemKind = "BackupFailing"
 	BackupLate         ProblemKind = "BackupLate"
 	CertificateEnds    ProblemKind = "CertificateEnds"
+	DiskLow            ProblemKind = "DiskLow"
+	ForkMemoryLow      ProblemKind = "ForkMemoryLow"
+	MemoryHigh         ProblemKind = "MemoryHigh"
+	DrainedNodeGone    ProblemKind = "DrainedNodeGone"
+)
+
+// These kinds are missing from Problems. Their rules use metrics of their own, which have the same conditions.
+const (
+	ConsulAway            ProblemKind = "ConsulAway"
+	ConsulDegraded        ProblemKind = "ConsulDegraded"
+	ConsulCertificateEnds ProblemKind = "ConsulCertificateEnds"
 )
 
 // Problem identifies a problem. It has no message text, so it is stable while its cause lasts.
@@ -52,8 +63,36 @@ type Problem struct {
 	ByHand bool
 }
 
-// Problems returns a fleet's problems. groups are the assessments of state, including proxies.
-func Problems(state fleet.State, groups []fleet.Assessment) (out []Problem) {
+// Problems returns a fleet's faults, and the risks that lead to one. groups are the assessments of state, including proxies.
+func Problems(state fleet.State, groups []fleet.Assessment) []Problem {
+	out := Faults(state, groups)
+	if state.Spec == nil || state.Control == nil {
+		return out
+	}
+	parts := state.Parts()
+	for _, g := range state.Spec.Spec.Groups {
+		for _, risk := range risks(state, g.Name, parts.Nodes(g.Name)) {
+			if !slices.Contains(out, risk) {
+				out = append(out, risk)
+			}
+		}
+	}
+	return out
+}
+
+// ConsulProblems returns the problems of Consul as a coordinator sees it. h can be nil.
+func ConsulProblems(h *fleet.ConsulHealth, coordinator string) (out []Problem) {
+	if h != nil && h.Degraded() {
+		out = append(out, Problem{Kind: ConsulDegraded})
+	}
+	if h != nil && h.Certificate != nil && h.Certificate.Soon {
+		out = append(out, Problem{Kind: ConsulCertificateEnds, Node: coordinator})
+	}
+	return out
+}
+
+// Faults returns the problems of what has already gone wrong.
+func Faults(state fleet.State, groups []fleet.Assessment) (out []Problem) {
 	if state.Leader != nil && *state.Leader == "" {
 		out = append(out, Problem{Kind: NoLeader})
 	}

@@ -158,9 +158,9 @@ func (g *group) problemOf(i *health.Instance) ProblemKind {
 	return ""
 }
 
-// isLoading reports whether i is loading data, which a restart would only repeat.
+// isLoading reports whether i is getting its data after a start, which a restart would only repeat.
 func isLoading(i *health.Instance) bool {
-	return i.Report != nil && i.Report.Redis != nil && i.Report.Redis.Loading
+	return i.Report != nil && i.Report.Redis != nil && (i.Report.Redis.Loading || i.Report.Redis.FirstSync)
 }
 
 // cannotPersist reports whether i cannot write its data, which a restart would lose.

@@ -81,7 +81,7 @@ func (f *feed) forget() {
 
 // missedNotice returns a notice that events may have been evicted unseen.
 func missedNotice(name string, index uint64, now time.Time) message {
-	return message{ID: fmt.Sprintf("missed-%d", index), Fleet: name, index: index, Event: fleet.Event{At: now, Who: "redfleet", Kind: kindDropped,
+	return message{ID: fmt.Sprintf("missed-%d", index), Fleet: name, index: index, Event: fleet.Event{At: now, Who: "redfleet", Kind: kindDropped, Severity: fleet.SeverityWarning,
 		What: "events may have been missed", Why: fmt.Sprintf("the history keeps %d events, and at least that many occurred since "+
 			"this coordinator last read it", historyCapacity)}}
 }

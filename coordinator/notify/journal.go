@@ -21,7 +21,7 @@ func (journal) ready() error { return nil }
 func (j journal) send(ctx context.Context, m message) error {
 	priority := systemd.Notice
 	switch {
-	case m.Kind == fleet.EventFailover, m.Kind == kindDropped:
+	case m.Kind == fleet.EventFailover, m.Kind == kindDropped, m.Severity.Rank() >= fleet.SeverityWarning.Rank():
 		priority = systemd.Warning
 	case m.IsTraceOnly():
 		priority = systemd.Info

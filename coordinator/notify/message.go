@@ -33,7 +33,7 @@ type message struct {
 	index  uint64
 }
 
-// body returns the event's JSON with id, fleet and text added.
+// body returns the event's JSON with id, fleet, severity and text added.
 func (m message) body() []byte {
 	record := m.record
 	if record == nil {
@@ -47,7 +47,7 @@ func (m message) body() []byte {
 	}
 	// Escape chat markup and channel-wide mentions.
 	all["text"] = strings.NewReplacer("&", "&amp;", "<", "&lt;", "@all", "@\u2060all", "@channel", "@\u2060channel", "@here", "@\u2060here").Replace(m.text())
-	all["id"], all["fleet"] = m.ID, m.Fleet
+	all["id"], all["fleet"], all["severity"] = m.ID, m.Fleet, m.EffectiveSeverity()
 	if m.Dropped > 0 {
 		all["dropped"] = m.Dropped
 	}
@@ -72,7 +72,7 @@ func (m message) fields() map[string]string {
 	return map[string]string{
 		"REDFLEET_ID": singleLine(m.ID), "REDFLEET_FLEET": m.Fleet, "REDFLEET_GROUP": singleLine(strings.Join(m.Groups(), ",")), "REDFLEET_NODE": singleLine(m.Node),
 		"REDFLEET_KIND": singleLine(cmp.Or(string(m.Kind), specfile.OtherKind)), "REDFLEET_WHO": singleLine(m.Who), "REDFLEET_WHAT": singleLine(m.What), "REDFLEET_WHY": singleLine(m.Why),
-		"REDFLEET_AT": m.At.UTC().Format(time.RFC3339Nano),
+		"REDFLEET_AT": m.At.UTC().Format(time.RFC3339Nano), "REDFLEET_SEVERITY": singleLine(string(m.EffectiveSeverity())),
 	}
 }
 

@@ -88,15 +88,21 @@ func consulsOrder(f *fixture) {
 func filters(f *fixture) {
 	team, quiet, moves := newHook(f.t, "team"), newHook(f.t, "quiet"), newHook(f.t, "moves")
 	team.Groups, quiet.ExceptKinds, moves.Kinds = []string{"b"}, []string{"sentinel"}, []string{"failover", "other"}
-	f.start("c1", team.Receiver, quiet.Receiver, moves.Receiver)
+	few := newHook(f.t, "few")
+	few.MinSeverity = fleet.SeverityNotice
+	f.start("c1", team.Receiver, quiet.Receiver, moves.Receiver, few.Receiver)
 	for _, e := range []fleet.Event{{What: "1", Group: "a", Kind: fleet.EventFailover}, {What: "2", Group: "b", Kind: fleet.EventSentinel},
-		{What: "3", Kind: fleet.EventAudit}, {What: "4", Group: "a, b"}} {
+		{What: "3", Kind: fleet.EventAudit}, {What: "4", Group: "a, b"},
+		{What: "5", Kind: fleet.EventFailover, Severity: fleet.SeverityInfo}, {What: "6", Kind: fleet.EventSummary, Severity: fleet.SeverityNotice}} {
 		e.At = time.Now()
 		f.txn(f.op(e))
 	}
 	team.want("2", "4")
-	quiet.want("1", "3", "4")
-	moves.want("1", "4")
+	quiet.want("1", "3", "4", "5", "6")
+	moves.want("1", "4", "5")
+	if failover := few.want("1", "6")[0]; failover["severity"] != "warning" {
+		f.t.Errorf("a failover without a severity is sent as %v", failover)
+	}
 }
 
 // onceFromTwo checks that two coordinators deliver each event once, across a clean handover and

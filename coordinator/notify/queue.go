@@ -143,7 +143,7 @@ func (q *queue) next(now time.Time) (message, bool) {
 		if q.dropped == 1 {
 			what = "1 event was dropped"
 		}
-		return message{ID: "dropped-" + q.last, Fleet: q.fleet, Dropped: q.dropped, Event: fleet.Event{At: now, Who: "redfleet", Kind: kindDropped,
+		return message{ID: "dropped-" + q.last, Fleet: q.fleet, Dropped: q.dropped, Event: fleet.Event{At: now, Who: "redfleet", Kind: kindDropped, Severity: fleet.SeverityWarning,
 			What: what, Why: "rejected by this receiver, or its queue was full; see `redfleet events` for recent events"}}, true
 	case len(q.waiting) > 0:
 		return q.waiting[0], true

@@ -156,7 +156,9 @@ func (r *receiver) runShared(ctx context.Context) {
 	following.Go(func() { _ = r.client.WatchKey(ctx, r.note, follow) }) // the first sender creates the key (hazard K4)
 	lease := r.client.Lease(r.lock, r.Config.Name, r.Config.LeaseTTL.Std(), lockDelay)
 	_ = r.effects.Do(ctx, labelLock, func(ctx context.Context) error {
+		lost := func() { r.reportOutage(ctx) }
 		return lease.Run(ctx, func(ctx context.Context, held *consul.Held) error {
+			defer following.Go(lost)
 			r.client.RestartWatches() // Consul may have lost all its state along with the session (hazard K4)
 			if r.withRetry(ctx, "reading "+r.note, func() error {
 				e, found, err := r.client.Get(ctx, r.note)

@@ -60,6 +60,9 @@ func (f *Follower) Next(ctx context.Context, after *Snapshot) (*Snapshot, error)
 	}
 }
 
+// ConsulHealth returns the latest health of Consul, or nil. Unlike a snapshot, it is current while nobody asks.
+func (f *Follower) ConsulHealth() *fleet.ConsulHealth { return f.health.Load() }
+
 // Prepare is like Now, but does not wait. It is for a request that is about to arrive.
 func (f *Follower) Prepare() { f.request(nil) }
 

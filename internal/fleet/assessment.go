@@ -37,6 +37,8 @@ type Assessment struct {
 	CredentialsVersion int `json:"credentials_version"`
 	// MaxMemory is the memory limit of each server. It is omitted if there is none.
 	MaxMemory *MemoryLimit `json:"maxmemory,omitempty"`
+	// Evicting is true if a server has evicted keys within the last minute, to stay within that limit.
+	Evicting bool `json:"evicting,omitempty"`
 	// Users lists the names of the application users.
 	Users []string `json:"users,omitempty"`
 	// Shards replaces Master and Replicas for a cluster. Indispensable lists the nodes and zones (as `zone a`) whose

@@ -38,6 +38,7 @@ func switchoverForSlowDisk(state fleet.State, o operation.Options) (operation.St
 		}
 		what := "moving the master off " + slow.Node + " because its disk is slow"
 		event := operation.Event(state, group, op, what, slow.String())
+		event.Severity = fleet.SeverityWarning // nobody has planned this switchover
 		return operation.Step{Operations: []fleet.Operation{op}, Events: []fleet.Event{event}}, true
 	}
 	return operation.Step{}, false

@@ -75,7 +75,9 @@ func startPromotion(state fleet.State, op fleet.Operation, o operation.Options) 
 		p.Replica.Name(), p.Shard, group, p.Master.Name())
 	why := fmt.Sprintf("this discards %s; no record shows that the master outlived the replica, and its files are kept if it returns",
 		p.Discards)
-	return operation.Step{Operations: []fleet.Operation{op}, Events: []fleet.Event{operation.Event(state, group, op, what, why)}}, true
+	event := operation.Event(state, group, op, what, why)
+	event.Severity = fleet.SeverityWarning
+	return operation.Step{Operations: []fleet.Operation{op}, Events: []fleet.Event{event}}, true
 }
 
 // promotionIsOff reports whether op is an election that is no longer due, as when the master has returned meanwhile.

@@ -8,12 +8,13 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/e2e/arch/refdocs/doctest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/packaging/prometheus"
 )
 
 var (
-	alertComment  = regexp.MustCompile(`^((?: +# .*\n)+)`)
-	alertFor      = regexp.MustCompile(`(?m)^ +for: (\w+)$`)
-	alertSeverity = regexp.MustCompile(`\bseverity: (\w+)`)
+	alertComment = regexp.MustCompile(`^((?: +# .*\n)+)`)
+	alertFor     = regexp.MustCompile(`(?m)^ +for: (\w+)$`)
 )
 
 // TestReferenceAlerts generates the table in alerts.md, sorted by severity and name.
@@ -28,13 +29,14 @@ func TestReferenceAlerts(t *testing.T) {
 			}
 			return m[1]
 		}
-		text, links := cutSee(t, oneLine(strings.ReplaceAll(get(alertComment), " # ", " ")))
-		condition, step := cutLabel(text, "First step")
+		condition, links := cutSee(t, oneLine(strings.ReplaceAll(get(alertComment), " # ", " ")))
+		placeholders := fleet.Subject{Group: "GROUP", Node: "NODE", Unit: "UNIT", Operation: "ID", Proxy: "NAME"}
+		step := prometheus.Describe("FLEET", fleet.Alert{Name: name, Subject: placeholders}).FirstStep
 		if step == "" || links == "" {
-			t.Errorf(`the comment of alert %s needs "First step:" and "See:"`, name)
+			t.Errorf(`alert %s needs the annotation first_step, and "See:" in its comment`, name)
 		}
-		severity := get(alertSeverity)
-		rows[severity+name] = doctest.Row(name, severity, get(alertFor), condition, step+".", links)
+		severity := string(prometheus.Rules()[name].Severity)
+		rows[severity+name] = doctest.Row(name, severity, get(alertFor), condition, step, links)
 	}
 	table := doctest.Header("Alert", "Severity", "For", "Condition", "First step", "Troubleshooting")
 	for _, order := range slices.Sorted(maps.Keys(rows)) {

@@ -32,7 +32,7 @@ var jsonTypes = map[string]string{
 var publicFields = map[string]string{
 	"internal/data/backup/Shard":  "source engine version rdb keys expiring fading base tail",
 	"internal/fleet/EngineReport": "name version",
-	"internal/fleet/Event":        "at who node group what why shared_why kind move marks",
+	"internal/fleet/Event":        "at who node group what why code shared_why kind severity alert move marks",
 	"internal/fleet/TraceEvent":   "at word of",
 }
 

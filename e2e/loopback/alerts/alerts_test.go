@@ -31,7 +31,7 @@ type stage struct {
 }
 
 // TestAlertsLong checks that planned operations raise no alert, that each fault raises only its
-// own, in time, and that the suggested remedy clears it. By default the stages run in parallel on
+// own, in time, in Prometheus and at a receiver, and that the suggested remedy clears it. By default the stages run in parallel on
 // separate fleets; with REDFLEET_FULL they share one fleet of 100 groups.
 func TestAlertsLong(t *testing.T) {
 	nets, score := &fleettest.Nets{}, &score{t: t, seen: map[string]bool{}}
@@ -140,6 +140,9 @@ func (f fault) try(t *testing.T, s *site) {
 		f.prepare(t, s, f.group)
 	}
 	s.want(want, true)
+	if f.alert == "MemoryFull" { // it never hides its warning
+		s.want(wanted{"RedfleetMemoryHigh", want.group}, true)
+	}
 	where, repair := f.inject(t, s, f.group)
 	began := time.Now()
 	found := s.await(t, want, true)
@@ -158,10 +161,19 @@ func (f fault) try(t *testing.T, s *site) {
 			}
 		}
 	}
+	needsLeader := f.alert == "NoLeader" || f.alert == "NoMetrics" // to send a message
+	if !needsLeader {
+		s.receiver.awaitAlert(t, want, fleet.CodeAlertStarted)
+	} else if !s.lists(t, "RedfleetNoLeader") && f.alert == "NoLeader" {
+		t.Error("redfleet alerts does not list the missing leader")
+	}
 	began = time.Now()
 	did := repair(found[0])
 	s.await(t, want, false)
 	s.want(want, false)
+	if !needsLeader {
+		s.receiver.awaitAlert(t, want, fleet.CodeAlertEnded)
+	}
 	t.Logf("alerts fault=%s alert=%s fired_s=%.0f ended_s=%.0f %s", f.name, want.name, fired.Seconds(), time.Since(began).Seconds(), did)
 	right = true
 }

@@ -90,6 +90,7 @@ func planned() stage {
 		})
 		s.run(t, "proxy forget p1")
 		s.awaitNoAlerts(t)
+		t.Logf("alerts planned_messages=%d", s.receiver.checkOnlySummaries(t))
 	}}
 }
 

@@ -26,7 +26,8 @@ func TestAlertRulesLong(t *testing.T) {
 	}
 	text := fleettest.ReadFile(t, rules)
 	for _, kind := range kinds {
-		if !strings.Contains(text, `{trouble="`+kind[1]+`"}`) {
+		hasOwnMetric := strings.HasPrefix(kind[1], "Consul")
+		if !strings.Contains(text, "alert: Redfleet"+kind[1]+"\n") || !hasOwnMetric && !strings.Contains(text, `{trouble="`+kind[1]+`"}`) {
 			t.Errorf("%s lacks %s", rules, kind[1])
 		}
 	}

@@ -62,7 +62,8 @@ func names(nodes []int) (out []string) {
 type site struct {
 	*fleettest.Rig
 	*watcher
-	nodes []int
+	receiver *receiver
+	nodes    []int
 	// agents and coordinators reach Consul through separate proxies.
 	agents, coordinators *consulProxy
 
@@ -74,16 +75,27 @@ type site struct {
 	daemons map[string]*fleettest.Process
 }
 
+// newSite starts a fleet and its Prometheus.
 func newSite(t *testing.T, nets *fleettest.Nets, score *score, groups []*group) *site {
 	t.Helper()
+	s := prepareSite(t, nets, groups)
+	s.start(t)
+	// Start Prometheus late: Consul really is unresponsive while 300 servers start on two cores.
+	// The planned stage covers group creation.
+	s.watcher = watch(t, s, score)
+	s.awaitResult(t, fmt.Sprintf(`count(redfleet_group_state{state="serving"} == 1 and on (coordinator) redfleet:newest) == %d`, len(groups)))
+	s.awaitResult(t, fmt.Sprintf(`count(up{job="redfleet-agent"} == 1) == %d`, len(s.nodes)))
+	return s
+}
+
+// prepareSite starts only Consul and the receiver.
+func prepareSite(t *testing.T, nets *fleettest.Nets, groups []*group) *site {
+	t.Helper()
 	consul := consultest.StartReal(t, "limits { http_max_conns_per_client = 2000 }")
-	s := &site{Rig: fleettest.RigOf(fleettest.New(t, nets, consul)), groups: groups, daemons: map[string]*fleettest.Process{},
-		agents: newConsulProxy(t, consul), coordinators: newConsulProxy(t, consul), nodes: []int{spare}}
-	var firstMasters []string
+	s := &site{receiver: newReceiver(t), Rig: fleettest.RigOf(fleettest.New(t, nets, consul)), groups: groups,
+		daemons: map[string]*fleettest.Process{}, agents: newConsulProxy(t, consul), coordinators: newConsulProxy(t, consul), nodes: []int{spare}}
 	for i, g := range groups {
-		if g.port, s.nodes = 7000+10*i, append(s.nodes, g.nodes...); g.topology != fleet.Cluster {
-			firstMasters = append(firstMasters, "--initial-master", g.name+"="+name(g.nodes[0]))
-		}
+		g.port, s.nodes = 7000+10*i, append(s.nodes, g.nodes...)
 	}
 	slices.Sort(s.nodes)
 	s.nodes = slices.Compact(s.nodes)
@@ -91,20 +103,26 @@ func newSite(t *testing.T, nets *fleettest.Nets, score *score, groups []*group) 
 		_, err := s.World(t.Context())
 		return err
 	})
+	return s
+}
+
+// start starts the daemons and creates the groups.
+func (s *site) start(t *testing.T) {
+	t.Helper()
 	s.startCoordinators(t)
 	for _, node := range s.nodes {
 		s.startAgent(t, node)
 	}
-	s.apply(t, func() {}, append(firstMasters, "--allow-open-consul")...)
-	for _, g := range groups {
+	flags := []string{"--allow-open-consul"}
+	for _, g := range s.groups {
+		if g.topology != fleet.Cluster {
+			flags = append(flags, "--initial-master", g.name+"="+name(g.nodes[0]))
+		}
+	}
+	s.apply(t, func() {}, flags...)
+	for _, g := range s.groups {
 		s.waitIdle(t, g)
 	}
-	// Start Prometheus late: Consul really is unresponsive while 300 servers start on two cores.
-	// The planned stage covers group creation.
-	s.watcher = watch(t, s, score)
-	s.awaitResult(t, fmt.Sprintf(`count(redfleet_group_state{state="serving"} == 1 and on (coordinator) redfleet:newest) == %d`, len(groups)))
-	s.awaitResult(t, fmt.Sprintf(`count(up{job="redfleet-agent"} == 1) == %d`, len(s.nodes)))
-	return s
 }
 
 func (s *site) stopDaemon(daemon string, signal syscall.Signal) {
@@ -126,7 +144,7 @@ func (s *site) startCoordinators(t *testing.T) {
 	t.Helper()
 	for i := 1; i <= 2; i++ {
 		s.startDaemon(t, "coordinator", fmt.Sprint("c", i), s.coordinators,
-			fmt.Sprintf("name = \"c%d\"\nkey_file = %q\nhttp = \"off\"\nmetrics = \"%s:6483\"", i, s.KeyFile(), s.Host(i)))
+			fmt.Sprintf("name = \"c%d\"\nkey_file = %q\nhttp = \"off\"\nmetrics = \"%s:6483\"\n%s", i, s.KeyFile(), s.Host(i), s.receiver.settings()))
 	}
 }
 

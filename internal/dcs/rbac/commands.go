@@ -19,6 +19,7 @@ func Commands() []Command {
 	return []Command{
 		{Name: "status", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "verify", Needs: Viewer, OfGroup: true, Reads: true},
+		{Name: "alerts", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "events", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "replay", Needs: Viewer, OfGroup: true, Reads: true},
 		{Name: "top", Needs: Viewer, OfGroup: true, Reads: true},

@@ -32,6 +32,8 @@ const (
 type Status struct {
 	Fleet  string             `json:"fleet"`
 	Groups []fleet.Assessment `json:"groups"`
+	// Alerts lists the alerts that are firing, the most urgent first.
+	Alerts []fleet.Alert `json:"alerts,omitempty"`
 	// Operations lists the unfinished operations, oldest first.
 	Operations []Operation `json:"requests"`
 	// Interrupted lists the restores and imports that left a group with partial data.

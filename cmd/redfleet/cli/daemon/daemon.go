@@ -164,11 +164,11 @@ func runCoordinator(ctx context.Context, app *cmdutil.App, cfg specfile.Coordina
 	// Without a systemd cache directory, as in a lab, spool under the working directory.
 	cfg.Backup.SpoolDir = cmp.Or(cfg.Backup.SpoolDir, os.Getenv("CACHE_DIRECTORY"), "spool")
 	defer ignoreHangup(log)()
-	stop, err := StartServices(ctx, app, cfg, log)
+	services, err := StartServices(ctx, app, cfg, log)
 	if err != nil {
 		return err
 	}
-	defer stop()
+	defer services.Stop()
 	client, err := consul.New(cfg.Consul.Options())
 	if err != nil {
 		return err
@@ -178,12 +178,19 @@ func runCoordinator(ctx context.Context, app *cmdutil.App, cfg specfile.Coordina
 	announcing.Go(func() { snapshot.Announce(ctx, client, cfg.Fleet, cfg.Name) })
 	defer func() { cancel(); announcing.Wait(); client.Close() }()
 	return coordinator.Run(ctx, coordinator.Options{Config: cfg, Log: log, Journaled: notify.Journaled(cfg),
-		Wake: agent.Wake, EnginePaths: cmdutil.EnginePaths()})
+		Wake: agent.Wake, EnginePaths: cmdutil.EnginePaths(), ConsulHealth: services.snapshots.ConsulHealth})
+}
+
+// Services are the running parts of a coordinator, other than its leader's loop.
+type Services struct {
+	// Stop ends them, and waits until they have.
+	Stop      func()
+	snapshots *snapshot.Follower
 }
 
 // StartServices starts the web UI, API, metrics, audit log and notifications, which run on
 // every coordinator. They use separate Consul connections and never block the leader's loop.
-func StartServices(ctx context.Context, app *cmdutil.App, cfg specfile.CoordinatorConfig, log logrus.FieldLogger) (stop func(), _ error) {
+func StartServices(ctx context.Context, app *cmdutil.App, cfg specfile.CoordinatorConfig, log logrus.FieldLogger) (*Services, error) {
 	client, err := consul.New(cfg.Consul.Options())
 	if err != nil {
 		return nil, err
@@ -205,11 +212,11 @@ func StartServices(ctx context.Context, app *cmdutil.App, cfg specfile.Coordinat
 		}
 	})
 	if cfg.HTTP != specfile.Off {
-		verbs := app.APICommands(cmdutil.Coordinator{Name: cfg.Name, KeyFile: cfg.KeyFile, Consul: client})
+		commands := app.APICommands(cmdutil.Coordinator{Name: cfg.Name, KeyFile: cfg.KeyFile, Consul: client})
 		server := api.New(api.Options{Fleet: cfg.Fleet, Coordinator: cfg.Name, Version: app.Version, Client: client,
 			Snapshots: snapshots, Page: page.Handler(), Log: log, TLS: secure,
 			Key:      func(ctx context.Context) (secret.Key, error) { return keystore.Fleet(ctx, cfg.KeyFile) },
-			Commands: append(verbs, backupListEndpoint(cfg, snapshots))})
+			Commands: append(commands, backupListEndpoint(cfg, snapshots))})
 		running.Go(func() { server.Serve(ctx, cfg.HTTP) })
 	}
 	if cfg.Metrics != specfile.Off {
@@ -217,7 +224,7 @@ func StartServices(ctx context.Context, app *cmdutil.App, cfg specfile.Coordinat
 			api.ServeMetrics(ctx, cfg.Metrics, metrics.Handler(cfg.Fleet, cfg.Name, snapshots.Now, notified.Export), secure, log)
 		})
 	}
-	return func() { cancel(); running.Wait(); client.Close() }, nil
+	return &Services{Stop: func() { cancel(); running.Wait(); client.Close() }, snapshots: snapshots}, nil
 }
 
 // authorityTimeout is how long a handshake waits for Consul.

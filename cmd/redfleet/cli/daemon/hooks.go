@@ -187,7 +187,8 @@ func (f *forcedStart) record(ctx context.Context, client *consul.Client, o boot.
 	group := override.Instance.Group
 	f.conn.Session().AuditGroup(group)
 	event, err := records.Encode(fleet.Event{At: time.Now(), Who: cmdutil.Username(), Group: group, Node: o.Config.Node,
-		What: fmt.Sprintf("the rule %s was overridden for %s on %s", f.rule, o.Instance, o.Config.Node), Why: override.Start.Reason})
+		What: fmt.Sprintf("the rule %s was overridden for %s on %s", f.rule, o.Instance, o.Config.Node), Why: override.Start.Reason,
+		Severity: fleet.SeverityWarning})
 	if err == nil {
 		_, err = client.Txn(ctx, consul.Set(fleet.KeysOf(o.Config.Fleet).Event(ulid.Make().String()), event))
 	}

@@ -24,8 +24,8 @@ import (
 // Commands returns the top-level commands of this group.
 func Commands(app *cmdutil.App) []*cobra.Command {
 	return []*cobra.Command{
-		newStatus(app), newVerify(app), newCompare(app), newNodes(app), newOperations(app), newEvents(app), newReplay(app),
-		newAudit(app), newNotify(), newTop(app), newSlowLog(app), newClients(app), newReport(),
+		newStatus(app), newAlerts(app), newVerify(app), newCompare(app), newNodes(app), newOperations(app), newEvents(app),
+		newReplay(app), newAudit(app), newNotify(), newTop(app), newSlowLog(app), newClients(app), newReport(),
 	}
 }
 

@@ -32,7 +32,7 @@ func Events(w io.Writer, events []fleet.Event, zone *time.Location, s Style) err
 		switch {
 		case e.IsTraceOnly():
 			head, summary = head+"  ", s.dim(e.What+why)
-		case e.Code == fleet.CodeNodeOffline:
+		case e.Code == fleet.CodeNodeOffline, e.Code == fleet.CodeAlertStarted:
 			summary = s.bad(e.What) + why
 		case e.Code == fleet.CodeGroupHealth:
 			summary = e.What + s.dim(why)

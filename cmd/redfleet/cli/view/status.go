@@ -32,7 +32,7 @@ func Status(w io.Writer, st fleetstatus.Status, s Style) error {
 			return err
 		}
 	}
-	return errors.Join(pending(w, st, s), consulHealth(w, st.Consul, s))
+	return errors.Join(statusAlerts(w, st, s), pending(w, st, s), consulHealth(w, st.Consul, s))
 }
 
 // consulHealth writes how many more servers Consul can lose, and its problems.
@@ -153,6 +153,9 @@ func details(w io.Writer, a fleet.Assessment, s Style) error {
 		lines += "\n  " + strings.ReplaceAll(backupStatus(*a.Backup, s), "\n", "\n  ")
 	}
 	lines += memoryLimit(a.MaxMemory, s)
+	if a.Evicting {
+		lines += "\n  " + s.dim("evicting keys to stay within maxmemory; for the rate, run redfleet top "+a.Name)
+	}
 	if _, err := fmt.Fprintln(w, lines); err != nil || len(a.Proxies) == 0 {
 		return err
 	}

@@ -82,21 +82,15 @@ tests:
     promql_expr_test:
       - {eval_time: 30s, expr: *firing, exp_samples: [{labels: '{alertname="RedfleetNoMetrics"}', value: 1}]}
 
-  - name: a full cache and a newcomer's sync are well, a nearly full store is not
+  - name: a node may lack memory for a moment, but a disk's space does not return by itself
     interval: 5s
     input_series:
       - {series: 'redfleet_consul_up{fleet="a", coordinator="c1"}', values: 1x20}
-      - {series: 'redis_memory_used_bytes{job="redfleet-agent", fleet="a", group="cache", node="n1", instance="i1"}', values: 99x20}
-      - {series: 'redis_memory_max_bytes{job="redfleet-agent", fleet="a", group="cache", node="n1", instance="i1"}', values: 100x20}
-      - {series: 'redis_instance_info{fleet="a", instance="i1", role="master", maxmemory_policy="allkeys-lru"}', values: 1x20}
-      - {series: 'redis_memory_used_bytes{job="redfleet-agent", fleet="a", group="store", node="n1", instance="i2"}', values: 96x20}
-      - {series: 'redis_memory_max_bytes{job="redfleet-agent", fleet="a", group="store", node="n1", instance="i2"}', values: 100x20}
-      - {series: 'redis_instance_info{fleet="a", instance="i2", role="master", maxmemory_policy="noeviction"}', values: 1x20}
-      - {series: 'redfleet_trouble{fleet="a", coordinator="c1", trouble="ReplicaLinkDown", group="cache", node="n2"}', values: 1x20}
-      - {series: 'redis_master_sync_in_progress{fleet="a", group="cache", node="n2", instance="i3", master_host="h1", master_port="6379"}', values: 1x20}
-      - {series: 'redis_uptime_in_seconds{fleet="a", group="cache", node="n2", instance="i3"}', values: 0+5x20}
+      - {series: 'redfleet_trouble{fleet="a", coordinator="c1", trouble="DiskLow", group="g1", node="n1"}', values: 1x20}
+      - {series: 'redfleet_trouble{fleet="a", coordinator="c1", trouble="ForkMemoryLow", group="g1", node="n1"}', values: 1x20}
     promql_expr_test:
-      - {eval_time: 30s, expr: *firing, exp_samples: [{labels: '{alertname="RedfleetMemoryFull", fleet="a"}', value: 1}]}
+      - {eval_time: 30s, expr: *firing, exp_samples: [&disk {labels: '{alertname="RedfleetDiskLow", fleet="a"}', value: 1}]}
+      - {eval_time: 70s, expr: *firing, exp_samples: [*disk, {labels: '{alertname="RedfleetForkMemoryLow", fleet="a"}', value: 1}]}
 
   - name: writes may wait for a change of the in-sync set, but no longer
     interval: 5s

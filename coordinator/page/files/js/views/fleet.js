@@ -1,5 +1,6 @@
 // The whole fleet: sums, and its groups with the sick ones first.
 import { failedChecks } from '../advice.js';
+import { alertList } from '../alerts.js';
 import { h } from '../dom.js';
 import { byTone, groupTone, mastersOf, nodeHealth, nodeTone, nodesOf, replicasOf, shardsOf, sick, underWay } from '../health.js';
 import { address, filter, filtered, heading, link, links, paged, section, status, table } from '../parts.js';
@@ -26,6 +27,7 @@ export function fleetView() {
       lastFailover()),
     h('div.columns',
       h('div',
+        alertList(),
         failedChecks(state.fleet.failed),
         section('Groups', filter('groups'), paged('groups', listed, groupTable, 'No groups yet. Create one with redfleet apply FILE.'))),
       h('div',
@@ -49,6 +51,8 @@ function headline(groups, unwell) {
   if (groups.busy.length) return some(groups.busy, 'is starting', 'are starting');
   if (!all) return 'No groups';
   const serves = all === 1 ? `${groups.good[0].name} is serving` : `All ${number(all)} groups are serving`;
+  const alerts = state.fleet.alerts?.length;
+  if (alerts && !unwell.length) return `${serves}; ${count(alerts, 'alert is', 'alerts are')} firing`;
   return unwell.length ? `${serves}; ${count(unwell.length, 'node needs', 'nodes need')} attention` : serves;
 }
 

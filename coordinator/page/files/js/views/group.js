@@ -1,6 +1,7 @@
 // One group: its verdict, its topology, its machines, and what happened to it.
 import { moveMaster, restart, unavailable } from '../actions.js';
 import { failedChecks } from '../advice.js';
+import { alertList } from '../alerts.js';
 import { h } from '../dom.js';
 import { groupTone, groupsOf, nodeTone, nodesOf, sickFirst, underWay } from '../health.js';
 import { address, ago, empty, facts, heading, paged, section, status } from '../parts.js';
@@ -36,6 +37,7 @@ export function groupView(name) {
     stats.figures,
     h('div.columns',
       h('div',
+        alertList(name),
         section('Topology', h('span.dim', [g.topology, g.spec?.engine].filter(Boolean).join(' · ')), topology(g)),
         failedChecks(g.failed, name),
         stats.sections,
@@ -51,8 +53,9 @@ export function groupView(name) {
   ];
 }
 
-function details({ site, preferred_master: preference, adopted, tls, users, certificates: [next] = [], credentials_version: version }) {
+function details({ evicting, site, preferred_master: preference, adopted, tls, users, certificates: [next] = [], credentials_version: version }) {
   return [
+    ['memory', evicting && 'evicting keys to stay within maxmemory'],
     ['site', site && `${site.state} in epoch ${site.epoch}; ${site.other_servers_reached} of the other site's ${site.other_servers} servers are reachable`],
     ['preferred master', preference && placeOf(preference)],
     ['adopted', adopted && `${adopted.moved} of ${adopted.of} instances run under redfleet's units`],
