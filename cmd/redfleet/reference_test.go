@@ -14,7 +14,7 @@ import (
 
 // referenceSections assigns each top-level command to a table of cli.md.
 var referenceSections = map[string][]string{
-	"inspect":   {"status", "top", "slowlog", "clients", "report", "verify", "compare", "nodes", "events", "replay", "audit", "notify"},
+	"inspect":   {"status", "alerts", "top", "slowlog", "clients", "report", "verify", "compare", "nodes", "events", "replay", "audit", "notify"},
 	"configure": {"spec", "plan", "apply", "operations", "group"},
 	"maintain":  {"failover", "restart", "drain", "undrain", "node", "drill", "cluster"},
 	"connect":   {"cli", "url"},
