@@ -68,7 +68,7 @@ func TestBackupGuide(t *testing.T) {
 	if !strings.HasSuffix(times.ReplaceAllString(got, ""), times.ReplaceAllString(want, "")) {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	id := regexp.MustCompile(`\d{8}T\d{6}Z-\w{4}`).FindString(g.kubectl("logs job/first"))
+	id := regexp.MustCompile(`\d{8}T\d{6}Z-\w{4}`).FindString(run(g, strings.Replace(example("logs job/NAME"), "NAME", "first", 1)))
 	list := example("backup list")
 	if out := run(g, list); id == "" || !strings.Contains(out, id) {
 		t.Errorf("backup %s is not listed:\n%s", id, out)

@@ -101,7 +101,7 @@ func TestOutsideClients(t *testing.T) {
 		t.Error("a client without a certificate was served")
 	}
 	// With tls: both, url prefers TLS, while the Secret stays usable for plaintext clients.
-	if got, want := g.redfleet("url --via outside --with-password"), g.secret("external-uri"); got != "rediss"+want[len("redis"):] {
+	if got, want := g.url("--via outside"), g.secret("external-uri"); got != "rediss"+want[len("redis"):] {
 		t.Errorf("url printed %s, but the Secret has %s", got, want)
 	}
 

@@ -33,6 +33,12 @@ func (g *group) redfleet(format string, args ...any) string {
 	return strings.TrimSpace(out)
 }
 
+// url returns the URL with its password, without the advice that the command writes to stderr.
+func (g *group) url(flags string) string {
+	g.t.Helper()
+	return regexp.MustCompile(`(?m)^rediss?://\S+$`).FindString(g.redfleet("url --with-password %s", flags))
+}
+
 // addCounters writes keys of the module's type through the proxies.
 func (g *group) addCounters() {
 	g.t.Helper()
@@ -115,7 +121,7 @@ func TestCommandsAndModules(t *testing.T) {
 		}
 		return nil
 	})
-	url := g.redfleet("url --with-password")
+	url := g.url("")
 	if got := g.kubectl("exec shop-0-0 -- redis-cli --no-auth-warning -u %s COUNTER.GET counter:1", url); got != "101" ||
 		!strings.Contains(url, "@"+g.secret("host")+":") {
 		t.Errorf("a client of %s read %q", url, got)
