@@ -133,7 +133,7 @@ func TestGroupViewHidesOtherGroupsAndSecrets(t *testing.T) {
 		"operation of one group":  {own, "Cluster Site Resync Certify Rotation Waits Outcome Result"},
 		"its own rotation":        {own.Rotation, "User"},
 		"its certificates":        {own.Certify, "Add Revoke"},
-		"event of one group":      {visible("", "main", false), "What Why Code Move Marks"},
+		"event of one group":      {visible("", "main", false), "What Why Code Alert Move Marks"},
 		"event of an operation":   {visible("", "main", true), "What Code"},
 		"event of two groups":     {visible("", "main,"+otherGroup, false), ""},
 		"audit entry":             {visible(EventAudit, "main", false).Audit, ""},
