@@ -12,7 +12,7 @@ const (
 	// hostInterval is how often the free disk space and memory are read.
 	hostInterval = 3 * time.Second
 	// figuresInterval is how often the figures of a lasting shortage change, since each change rewrites the report.
-	figuresInterval = 30 * time.Second
+	figuresInterval = 10 * time.Second
 	// evictingFor is how long an eviction is reported.
 	evictingFor = time.Minute
 

@@ -131,8 +131,8 @@ func Started(a fleet.Alert, now time.Time) fleet.Event {
 
 // Ended returns the event for the end of an alert that has its texts.
 func Ended(a fleet.Alert, now time.Time) fleet.Event {
-	return event(a, now, fleet.CodeAlertEnded, a.Name+" has ended",
-		"it said that "+a.Summary+", and lasted "+now.Sub(a.Since).Round(time.Second).String())
+	lasted := now.Sub(a.Since).Round(time.Second)
+	return event(a, now, fleet.CodeAlertEnded, a.Name+" has ended after "+lasted.String(), "the alert was: "+a.Summary)
 }
 
 func event(a fleet.Alert, now time.Time, code fleet.Code, what, why string) fleet.Event {

@@ -43,9 +43,9 @@ func TestWarningsComeInTimeLong(t *testing.T) {
 					master("RPUSH", "jobs", strings.Repeat("x", 1000<<10))
 				}
 			}
-			add(76)
+			add(69)
 			want := wanted{"RedfleetMemoryHigh", queue.name}
-			s.fillUntilWarned(t, want, 22, func() { add(1) })
+			s.fillUntilWarned(t, want, 21, func() { add(1) })
 			s.checkWarning(t, want, "of maxmemory on n")
 			master("LTRIM", "jobs", 0, 10)
 			s.receiver.awaitAlert(t, want, fleet.CodeAlertEnded)
