@@ -1,19 +1,9 @@
 // The alerts that are firing, as in `redfleet alerts`.
 import { h } from './dom.js';
+import { model } from './model.js';
 import { links, paged, section, status, time } from './parts.js';
-import { state } from './state.js';
 
-/** @import { Content } from './model.js' */
-
-/**
- * @typedef {object} Alert
- * @property {string} name
- * @property {string} severity
- * @property {string} [since]
- * @property {string} [group]
- * @property {string} summary
- * @property {string} [first_step]
- */
+/** @import { Alert, Content } from './model.js' */
 
 /** @param {Alert} a */
 const groupsOf = (a) => a.group?.split(',') ?? [];
@@ -24,9 +14,7 @@ const groupsOf = (a) => a.group?.split(',') ?? [];
  * @returns {Content}
  */
 export function alertList(group) {
-  /** @type {Alert[]} */
-  const all = state.fleet?.alerts ?? [];
-  const shown = all.filter((a) => !group || groupsOf(a).includes(group));
+  const shown = (model.fleet.alerts ?? []).filter((a) => !group || groupsOf(a).includes(group));
   const list = (/** @type {Alert[]} */ some) => h('ul.list.panel', some.map((a) => entry(a, !group)));
   return shown.length > 0 && section('Alerts', null, paged('alerts', shown, list, '', 5));
 }

@@ -41,6 +41,16 @@ import { state } from './state.js';
  * @property {{sentinel?: {open?: boolean}} | null} spec
  */
 
+/**
+ * @typedef {object} Alert
+ * @property {string} name
+ * @property {string} severity
+ * @property {string} [since]
+ * @property {string} [group]
+ * @property {string} summary
+ * @property {string} [first_step]
+ */
+
 /** @typedef {{id: string, kind: string, what: string, groups: string[], phase: string, paused: string}} Operation */
 
 /**
@@ -52,7 +62,7 @@ import { state } from './state.js';
  * @typedef {object} Model
  * @property {{role: string, needs_proof?: boolean, groups: Record<string, string> | null}} self
  * @property {object | null} lost
- * @property {{coordinator: string, coordinators?: string[], leader?: string, halted?: string, away?: string}} fleet
+ * @property {{coordinator: string, coordinators?: string[], leader?: string, halted?: string, away?: string, alerts?: Alert[]}} fleet
  * @property {Part<Group>} groups
  * @property {Part<Operation>} operations
  * @property {Record<string, string | undefined>} view The choices made in the current view.
