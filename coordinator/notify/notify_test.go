@@ -61,7 +61,8 @@ func eachField(f *fixture) {
 		consul.Set(f.keys.Event("01C"), []byte(`{"at": "2026-01-02T03:04:05Z", "who": "ann", "node": "n2", "group": "main", "what": "<!channel> &\n@here",
 			"why": "it was", "kind": "newer", "unknown": {"a": [1]}, "fleet": "another"}`)))
 	want := map[string]any{"id": "01C", "fleet": f.name, "at": "2026-01-02T03:04:05Z", "who": "ann", "node": "n2", "group": "main", "what": "<!channel> &\n@here",
-		"why": "it was", "kind": "newer", "unknown": map[string]any{"a": []any{1.0}}, "text": f.name + "/main: &lt;!channel> &amp; @\u2060here: it was (ann)"}
+		"why": "it was", "kind": "newer", "severity": "info", "unknown": map[string]any{"a": []any{1.0}},
+		"text": f.name + "/main: &lt;!channel> &amp; @\u2060here: it was (ann)"}
 	if d := cmp.Diff(want, h.want("<!channel> &\n@here")[0]); d != "" {
 		f.t.Error(d)
 	}
