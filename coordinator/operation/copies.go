@@ -1,6 +1,8 @@
 package operation
 
 import (
+	"fmt"
+
 	"github.com/redfleet/redfleet/coordinator/copies"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -62,6 +64,12 @@ func SkipCopies(op fleet.Operation) string {
 	switch {
 	case op.Code == fleet.CodeNodeCordoned, op.Drill != "":
 		return "redfleet failover " + op.Groups[0] + " --from " + op.Node + flag
+	case op.Code == fleet.CodeMaintain && op.Kind == fleet.OperationDrain:
+		return "redfleet drain " + op.Node + flag
+	case op.Code == fleet.CodeMaintain && len(op.Cluster.Shards) > 0:
+		return fmt.Sprintf("redfleet failover %s --shard %d --to %s%s", op.Groups[0], op.Cluster.Shards[0], op.To, flag)
+	case op.Code == fleet.CodeMaintain:
+		return "redfleet failover " + op.Groups[0] + " --to " + op.To + flag
 	case op.Kind == fleet.OperationFailover, op.Kind == fleet.OperationShardFailover, op.Kind == fleet.OperationDrain:
 		return "the command again with" + flag
 	}
@@ -74,7 +82,8 @@ func Gated(
 	next func(fleet.State, fleet.Operation, Options) (Step, bool),
 ) func(fleet.State, fleet.Operation, Options) (Step, bool) {
 	return func(state fleet.State, op fleet.Operation, o Options) (Step, bool) {
-		byOperator := op.ByCode() == "" && op.ParentID() == "" && op.Drill == "" || op.Code == fleet.CodeNodeCordoned
+		byOperator := op.ByCode() == "" && op.ParentID() == "" && op.Drill == "" ||
+			op.Code == fleet.CodeNodeCordoned || op.Code == fleet.CodeMaintain
 		if Begun(op) || !byOperator || op.Release || len(op.Groups) == 0 {
 			return next(state, op, o)
 		}

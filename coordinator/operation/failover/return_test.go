@@ -146,6 +146,7 @@ func TestAnOperatorsChoice(t *testing.T) {
 		"and is promoted again":  {toN2, func(f *preferring) { f.Master = "n1"; f.pass(); f.Master = "n2" }, "n3"},
 		"a drill chose it":       {func(op *fleet.Operation) { op.To, op.Drill = "n2", "session" }, nil, "n3"},
 		"a cordon chose it":      {func(op *fleet.Operation) { op.To, op.Code = "n2", fleet.CodeNodeCordoned }, nil, "n3"},
+		"maintain chose it":      {func(op *fleet.Operation) { op.To, op.Code = "n2", fleet.CodeMaintain }, nil, "n3"},
 		"the request is refused": {func(op *fleet.Operation) { op.To = "n9" }, nil, "n3"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -201,6 +201,8 @@ func (c Cluster) operatorChoices() (chosen map[int]string, waits bool) {
 			failures++
 		case op.ByCode() == fleet.CodeSpreadMasters:
 			failures = 0
+		case op.ByCode() == fleet.CodeMaintain: // returns one shard at a time, and chooses none
+			waits = waits || c.state.Now.Sub(op.Since) < placementGrace
 		case op.ByCode() != fleet.CodeUnitStopping && op.ParentID() == "":
 			waits = waits || c.state.Now.Sub(op.Since) < placementGrace
 			for _, m := range Moves(op) {

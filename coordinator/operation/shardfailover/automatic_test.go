@@ -41,6 +41,14 @@ func TestApart(t *testing.T) {
 	chose := func(ago time.Duration) func(*fixture) {
 		return func(f *fixture) { f.was("ann", false, ago, Move{Shard: 1, ID: f.member(1, 1).ID}) }
 	}
+	maintained := func(ago time.Duration) func(*fixture) {
+		return func(f *fixture) {
+			chose(ago)(f)
+			op := f.Operations["00"]
+			op.Code = fleet.CodeMaintain
+			f.Operations["00"] = op
+		}
+	}
 	failed := func(n int, ago time.Duration) func(*fixture) {
 		return func(f *fixture) {
 			f.was(fleet.BySpreadMasters, true, time.Hour)
@@ -78,6 +86,7 @@ func TestApart(t *testing.T) {
 		{func(f *fixture) { f.was("operation 1", false, 0); f.was("systemd on n1", true, 0) }, back},
 		{func(f *fixture) { chose(time.Minute - 1)(f); chose(time.Hour)(f) }, ""},
 		{chose(time.Minute), chain},
+		{maintained(time.Minute - 1), ""}, {maintained(time.Minute), back},
 		{func(f *fixture) { chose(time.Minute)(f); f.at(3, 1).Redis.Link = "down" }, back},
 		{failed(1, 30*time.Second), back}, {failed(1, 30*time.Second-1), ""},
 		{failed(2, time.Minute), back}, {failed(2, time.Minute-1), ""},

@@ -36,3 +36,18 @@ func TestSpreadingPromotesOnlyAnEqualCopy(t *testing.T) {
 		t.Errorf("with a difference: %+v", op)
 	}
 }
+
+func TestMaintainPassesTheCopiesGate(t *testing.T) {
+	f := newFixture(1)
+	rec := f.Groups[at.Group]
+	rec.EngineBugs = []string{fleet.BugLatePersist}
+	f.Groups[at.Group], f.at(1, 1).Redis.Version = rec, "8.8.0"
+	op := New("1", "ann", f.Now, at.Group, 1)
+	op.To, op.Code = "n2", fleet.CodeMaintain
+	o := f.options()
+	o.Compared = func(copies.Request) *copies.Result { return &copies.Result{Ended: f.Now, Replica: "n2", Differing: 1} }
+	s, _ := Kind().Next(f.State, op, o)
+	if op = s.Operations[0]; !op.Refused || !strings.Contains(op.Outcome, "--shard 1 --to n2 --skip-gate copies") {
+		t.Errorf("with a difference: %+v", op)
+	}
+}
