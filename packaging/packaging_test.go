@@ -60,8 +60,8 @@ func TestVersionsRise(t *testing.T) {
 }
 
 // TestNeedrestartLeavesInstancesAlone checks that needrestart skips only redfleet's servers,
-// sentinels, proxy and virtual address (hazard M1). The Perl script evaluates the file as
-// needrestart does.
+// sentinels, proxy, virtual address and maintenance command (hazard M1). The Perl script
+// evaluates the file as needrestart does.
 func TestNeedrestartLeavesInstancesAlone(t *testing.T) {
 	const ask = `our %nrconf; { local (@ARGV, $/) = shift; eval <>; die $@ if $@; }
 for my $service (@ARGV) {
@@ -76,7 +76,7 @@ for my $service (@ARGV) {
 		restart int
 	}{
 		{"redfleet-redis@main-6379.service", 0}, {"redfleet-sentinel@main-26379.service", 0},
-		{"redfleet-proxy.service", 0}, {"redfleet-address.service", 0},
+		{"redfleet-proxy.service", 0}, {"redfleet-address.service", 0}, {"redfleet-maintain.service", 0},
 		{"redfleet-agent.service", 1}, {"redfleet-coordinator.service", 1}, {"redis-server.service", 1},
 	} {
 		args = append(args, service.name)

@@ -30,6 +30,8 @@ func checkConsulQuorum(ctx context.Context, s *admin.Session, state fleet.State,
 		lines, refuse := fleetstatus.ConsulWithout(*h, state, r.Node)
 		mayCatchUp := slices.ContainsFunc(h.Failed(), func(server fleet.ConsulServer) bool { return server.Alive })
 		switch {
+		case !refuse && r.maintainedBy != "" && state.Drained(r.Node): // its first drain has warned
+			return nil
 		case !refuse || r.IgnoreConsul:
 			s.ShowWarnings(lines)
 			return nil

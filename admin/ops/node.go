@@ -34,6 +34,9 @@ type DrainRequest struct {
 
 	IgnoreConsul bool `flag:"ignore-consul" help:"drain the node even if Consul needs its server for the quorum"`
 	admin.SwitchoverGates
+
+	// maintainedBy is set by [Maintenance].
+	maintainedBy string
 }
 
 // DrainResult is the JSON output of drain and undrain.
@@ -107,12 +110,17 @@ func runDrain(ctx context.Context, s *admin.Session, state admin.State, kind fle
 	op := s.NewOperation(kind, nil)
 	op.Node, op.Skip, op.Within = r.Node, r.Skip, fleet.Duration(r.Deadline)
 	op.Extend, op.SkipGates = s.UsesDefault("deadline"), r.SkipGates
+	report := admin.IsOpen
+	if r.maintainedBy != "" {
+		op.By, op.Code = r.maintainedBy, fleet.CodeMaintain
+		report = func(op fleet.Operation) bool { return op.Waits != "" } // maintain has announced the step
+	}
 	op, err := s.Submit(ctx, op)
 	if err != nil {
 		return fleet.Operation{}, err
 	}
 	if r.Wait {
-		op, err = s.AwaitOrWithdraw(ctx, op, cmp.Or(r.Timeout, r.Deadline+admin.ResultTimeout), admin.IsOpen)
+		op, err = s.AwaitOrWithdraw(ctx, op, cmp.Or(r.Timeout, r.Deadline+admin.ResultTimeout), report)
 	}
 	var result drain.Result
 	_ = json.Unmarshal(op.Result, &result) // empty on success or refusal

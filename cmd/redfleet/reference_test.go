@@ -16,7 +16,7 @@ import (
 var referenceSections = map[string][]string{
 	"inspect":   {"status", "alerts", "top", "slowlog", "clients", "report", "verify", "compare", "nodes", "events", "replay", "audit", "notify"},
 	"configure": {"spec", "plan", "apply", "operations", "group"},
-	"maintain":  {"failover", "restart", "drain", "undrain", "node", "drill", "cluster"},
+	"maintain":  {"maintain", "failover", "restart", "drain", "undrain", "node", "drill", "cluster"},
 	"connect":   {"cli", "url"},
 	"recover":   {"backup", "restore", "adopt", "import", "site", "recover"},
 	"security":  {"credentials", "user", "tls", "key", "role"},

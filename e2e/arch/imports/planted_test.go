@@ -19,6 +19,7 @@ func validModule() fstest.MapFS {
 		"agent/converge/plan.go":                   file("converge", own("internal/ha/topology")),
 		"internal/ha/topology/topology.go":         file("topology", own("internal/ha/fence"), own("internal/ha/health")),
 		"agent/evidence/evidence.go":               file("evidence", own("internal/ha/fence")),
+		"admin/maintain/run.go":                    file("maintain", own("internal/fleet")),
 		"coordinator/loop.go":                      file("coordinator", own("coordinator/plan")),
 		"coordinator/plan/plan.go":                 file("plan", own("coordinator/assess")),
 		"coordinator/operation/kinds/kinds.go":     file("kinds", own("coordinator/plan")),

@@ -183,7 +183,7 @@ func standardOnly(dir string, also ...string) func(module) []string {
 // time.
 func pure() []string {
 	return []string{
-		"agent/converge", "agent/evidence",
+		"admin/maintain", "agent/converge", "agent/evidence",
 		"coordinator/adopt", "coordinator/assess", "coordinator/elect", "coordinator/plan", "coordinator/operation/kinds", "coordinator/rebuild", "coordinator/slotmove",
 		"coordinator/operation/replace/spare",
 		"internal/drill", "internal/ha/fence", "internal/ha/health", "internal/ha/newest", "internal/ha/insync",

@@ -19,7 +19,8 @@ import (
 
 // Commands returns the top-level commands of this group.
 func Commands(app *cmdutil.App, b Build) []*cobra.Command {
-	return []*cobra.Command{newLab(), newInit(), newDeploy(app), newPull(app), newPreflight(), newJoin(), newUninstall(app), newFleet(app), newMan(), newVersion(b)}
+	return []*cobra.Command{newLab(), newInit(), newDeploy(app), newMaintain(app), newPull(app), newPreflight(), newJoin(),
+		newUninstall(app), newFleet(app), newMan(), newVersion(b)}
 }
 
 func newMan() *cobra.Command {
