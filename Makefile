@@ -189,7 +189,7 @@ test-newest: binary
 
 # --- Long tests on machines and Kubernetes
 
-.PHONY: test-deploy test-defaults test-grow test-adopt
+.PHONY: test-deploy test-defaults test-maintain test-grow test-adopt
 test-deploy: IMAGES := bookworm/none trixie/none
 test-deploy: images
 	.ci/test/machines -v -parallel 1 ./e2e/machines/deploy
@@ -197,6 +197,10 @@ test-deploy: images
 test-defaults: IMAGES := bookworm/none
 test-defaults: images
 	.ci/test/machines -v -run '^TestDefaults' ./e2e/machines/deploy
+
+test-maintain: IMAGES := bookworm/none
+test-maintain: images
+	.ci/test/machines -v -parallel 1 ./e2e/machines/maintain
 
 test-grow test-adopt test-linearizable: IMAGES := bookworm
 test-grow: images
