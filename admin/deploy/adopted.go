@@ -49,19 +49,24 @@ func (r *run) adoptAdvice() string {
 		"it, give that group other ports", text.List(namesOf(hosts)), r.path(setup.SpecFile))
 }
 
-// adoptionNotes names the hosts with a Redis to adopt, and the adopted groups that the spec file lacks.
+// unlistedGroups returns the adopted and restored groups that the spec file lacks.
+func (r *run) unlistedGroups() []fleet.GroupSpec {
+	return spec.UnlistedGroups(r.state, r.history, r.spec)
+}
+
+// adoptionNotes names the hosts with a Redis to adopt, and the unlisted groups.
 func (r *run) adoptionNotes() (notes []string) {
 	if hosts := r.where(func(h *host) bool { return h.plan.hasRedis }); len(hosts) > 0 {
 		notes = append(notes, fmt.Sprintf("%s: found a Redis that redfleet does not manage, and left it unchanged; "+
 			"to take it over, start with: redfleet adopt --all --dry-run", strings.Join(namesOf(hosts), ", ")))
 	}
 	var names []string
-	for _, g := range spec.UnlistedGroups(r.state, r.spec) {
+	for _, g := range r.unlistedGroups() {
 		names = append(names, g.Name)
 	}
 	if len(names) > 0 {
-		notes = append(notes, fmt.Sprintf("deploy does not change adopted groups that are missing from %s (%s); copy them "+
-			"from redfleet spec show, or replace the file with: redfleet pull %s",
+		notes = append(notes, fmt.Sprintf("deploy does not change adopted or restored groups that are missing from %s (%s); "+
+			"copy them from redfleet spec show, or replace the file with: redfleet pull %s",
 			r.path(setup.SpecFile), strings.Join(names, ", "), escape.Shell(r.Dir)))
 	}
 	return notes
@@ -79,7 +84,7 @@ func (r *run) hasAdopted(h *host) bool {
 
 // withAdoptedEngines adds the engines of the host's groups that the spec file lacks. A replacement needs them too.
 func (r *run) withAdoptedEngines(h *host, engines []string) []string {
-	for _, g := range (fleet.Spec{Groups: spec.UnlistedGroups(r.state, r.spec)}).WithDefaults().Groups {
+	for _, g := range (fleet.Spec{Groups: r.unlistedGroups()}).WithDefaults().Groups {
 		member := slices.Contains(membersOf(g), h.Name) || slices.Contains(membersOf(g), h.Replaces)
 		if member && h.Has(specfile.RoleNode) && !slices.Contains(engines, g.Engine) {
 			engines = append(slices.Clip(engines), g.Engine)

@@ -18,8 +18,8 @@ import (
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/admin/setup"
 	"github.com/redfleet/redfleet/admin/spec"
-	"github.com/redfleet/redfleet/admin/speccheck"
 	"github.com/redfleet/redfleet/agent/preflight"
+	"github.com/redfleet/redfleet/internal/config/revisions"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -50,6 +50,7 @@ type run struct {
 	formed  bool
 	members map[string]consul.Member
 	state   fleet.State
+	history []revisions.Revision
 	// consulVersion is that of the running Consul, which new hosts get too.
 	consulVersion string
 	// record is set once it has been written.
@@ -107,6 +108,7 @@ func deploy(ctx context.Context, caller admin.Caller, request Request, ui admin.
 		return nil, refusal(err)
 	}
 	if request.DryRun {
+		r.result.Notes = append(r.result.Notes, r.risks()...)
 		return r.result, r.planSpec(ctx)
 	}
 	if err := r.confirm(ctx); err != nil {
@@ -158,7 +160,7 @@ func (r *run) check(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := cmp.Or(r.checkRevisions(ctx), r.checkSecure(), each(r.all, r.checkNames)); err != nil {
+	if err := cmp.Or(r.checkRevisions(), r.checkSecure(), each(r.all, r.checkNames)); err != nil {
 		return err
 	}
 	if err := each(r.all, func(h *host) error { return cmp.Or(r.planMove(h), r.checkVacated(ctx, h)) }); err != nil {
@@ -222,6 +224,9 @@ func (r *run) readFleet(ctx context.Context) (err error) {
 	if r.state, err = r.load(ctx); err != nil {
 		return err
 	}
+	if r.history, err = r.specHistory(ctx); err != nil {
+		return err
+	}
 	return admin.RequireSupportedDaemons(r.state)
 }
 
@@ -233,9 +238,8 @@ func (r *run) removeStaged(ctx context.Context) {
 	_ = each(r.where(func(h *host) bool { return h.staged }), func(h *host) error { _, err := h.run(ctx, nil, "clean"); return err })
 }
 
-// confirm asks before changes that take something out of service.
-func (r *run) confirm(ctx context.Context) error {
-	var risks []string
+// risks describes the changes that take something out of service.
+func (r *run) risks() (risks []string) {
 	for _, h := range r.all {
 		for _, role := range h.plan.disable {
 			risks = append(risks, h.Name+" will "+changeDisable(role)+".")
@@ -253,6 +257,12 @@ func (r *run) confirm(ctx context.Context) error {
 			risks = append(risks, "The proxy on "+h.Name+" will no longer exempt group "+group+" from TLS.")
 		}
 	}
+	return risks
+}
+
+// confirm asks before a run with risks.
+func (r *run) confirm(ctx context.Context) error {
+	risks := r.risks()
 	if len(risks) == 0 || r.request.Yes || r.ui.Confirm(ctx, admin.Question{Text: strings.Join(risks, "\n") + "\nContinue?"}) {
 		return nil
 	}
@@ -292,6 +302,9 @@ func (r *run) joinHosts(ctx context.Context) error {
 	if err := r.writeEnvironment(); err != nil {
 		return err
 	}
+	if err := r.applySyncSettings(ctx); err != nil {
+		return err
+	}
 	if err := inTurn(r.where((*host).moveIsOpen), func(h *host) error { return r.finishMove(ctx, h) }); err != nil {
 		return err
 	}
@@ -316,53 +329,6 @@ func (r *run) updateHosts(ctx context.Context) error {
 		return err
 	}
 	return each(r.all, func(h *host) error { return r.dropFormerRoles(ctx, h) })
-}
-
-// planSpec adds the changes of the spec to a dry run's result.
-func (r *run) planSpec(ctx context.Context) error {
-	if !r.formed && slices.ContainsFunc(r.all, func(h *host) bool { return h.facts.agent.Node != "" }) {
-		r.result.Spec = []string{"not compared, because Consul has no leader"}
-		return nil
-	}
-	if r.state.Spec == nil {
-		groups := cmp.Or(strings.Join(r.groupNames(), ", "), "a fleet without groups")
-		r.result.Changed, r.result.Spec = true, []string{"create " + groups}
-		return r.chooseLevels()
-	}
-	if slices.ContainsFunc(r.all, func(h *host) bool { return h.Has(specfile.RoleNode) && !h.facts.serving() }) {
-		r.result.Spec = []string{"not compared, because some nodes have not joined yet"}
-		return r.chooseLevels()
-	}
-	client, err := r.admin()
-	if err != nil {
-		return err
-	}
-	request := param.Defaults[spec.PlanRequest]()
-	request.File = r.path(setup.SpecFile)
-	plan, err := spec.Plan(ctx, client, request, r.ui)
-	if plan != nil {
-		r.result.addSpec(plan.Changes, plan.Lines, plan.Levels)
-	}
-	return err
-}
-
-// chooseLevels adds the levels of new groups to the result of a dry run that cannot plan the spec.
-func (r *run) chooseLevels() error {
-	var choices []fleet.LevelChoice
-	stored := specOf(r.state)
-	for _, name := range specfile.OmittingDurability(r.specText) {
-		if _, exists := stored.Group(name); exists {
-			continue
-		}
-		g, _ := r.spec.Group(name)
-		choice, err := speccheck.ChooseLevel(r.state, r.Fleet, g, r.startsProxies())
-		if err != nil {
-			return err
-		}
-		choices = append(choices, choice)
-	}
-	r.result.addSpec(false, nil, choices)
-	return nil
 }
 
 // applySpec applies the spec, and waits until the groups, the proxies and Consul are healthy.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/redfleet/redfleet/admin/join"
 	"github.com/redfleet/redfleet/admin/setup"
-	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -50,7 +49,7 @@ func (r *run) checkSecure() error {
 
 // plaintextNotes names the groups whose clients need no TLS.
 func (r *run) plaintextNotes() (notes []string) {
-	for _, g := range slices.Concat(r.spec.Groups, spec.UnlistedGroups(r.state, r.spec)) {
+	for _, g := range slices.Concat(r.spec.Groups, r.unlistedGroups()) {
 		if g.TLS != fleet.TLSOn {
 			notes = append(notes, fmt.Sprintf(`group %s sends its password and data in plaintext; set tls = "on" in the `+
 				"spec to prevent that", g.Name))

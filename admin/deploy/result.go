@@ -160,7 +160,9 @@ func (r *Result) addSpec(changed bool, lines []specdiff.Line, levels []fleet.Lev
 	r.Changed = r.Changed || changed
 	r.Notes = append(r.Notes, fleet.DescribeLevels(levels)...)
 	for _, l := range lines {
-		r.Spec = append(r.Spec, "group "+l.Group+": "+l.Change())
+		if l.Effect != specdiff.Refused {
+			r.Spec = append(r.Spec, fmt.Sprintf("group %s: %s (%s: %s)", l.Group, l.Change(), l.Effect, l.Reason))
+		}
 	}
 }
 

@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
@@ -123,13 +123,7 @@ func (s *session) removeDead(ctx context.Context, name, successor string, timeou
 		return err
 	}
 	if len(groupsOf(specOf(state), name)) == 0 { // an earlier run may have submitted the operation
-		return poll(ctx, timeout, func() error {
-			state, err := s.load(ctx)
-			if err == nil && isRemoving(state, name) {
-				return errors.New("the operation has not finished; see: redfleet operations")
-			}
-			return err
-		})
+		return s.awaitOperations(ctx, timeout, func(op fleet.Operation) bool { return op.Node == name })
 	}
 	args := []string{name}
 	if successor != "" {
@@ -148,11 +142,32 @@ func (s *session) removeDead(ctx context.Context, name, successor string, timeou
 	return err
 }
 
+// awaitOperations waits until none of the selected operations is open, and reports what they are waiting for.
+func (s *session) awaitOperations(ctx context.Context, timeout time.Duration, selected func(fleet.Operation) bool) error {
+	var shown string
+	return poll(ctx, timeout, func() error {
+		state, err := s.load(ctx)
+		open := operation.Open(state)
+		i := slices.IndexFunc(open, selected)
+		if err != nil || i < 0 {
+			return err
+		}
+		if progress := kinds.All().DescribeProgress(open[i]); progress != shown {
+			shown = progress
+			s.ui.Progress(progress)
+		}
+		return fmt.Errorf("operation %s has not finished (%s); see: redfleet operations", open[i].ID, shown)
+	})
+}
+
 // replace moves the instances of a dead host to h.
 func (r *run) replace(ctx context.Context, h *host) error {
 	successor := ""
 	if h.Has(specfile.RoleNode) {
 		successor = h.Name
+	}
+	if err := r.awaitOperations(ctx, r.request.Timeout, changesSettings); err != nil { // a removal does not overtake them
+		return err
 	}
 	return r.step(h.Name, changeReplace(h), func() error { return r.removeDead(ctx, h.Replaces, successor, r.request.Timeout) })
 }

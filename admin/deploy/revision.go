@@ -160,17 +160,13 @@ func (s *session) specHistory(ctx context.Context) (history []revisions.Revision
 }
 
 // checkRevisions refuses to undo changes that this copy of the directory has not seen.
-func (r *run) checkRevisions(ctx context.Context) error {
+func (r *run) checkRevisions() error {
 	seenHosts, seenSpec := r.seenRevisions()
 	lines := newestRecord(r.all).reverted(seenHosts, r.values())
 	if r.state.Spec != nil {
-		history, err := r.specHistory(ctx)
-		if err != nil {
-			return err
-		}
 		next := r.givenSpec.WithKeptLevels(r.state.Spec.Spec, specfile.OmittingDurability(r.specText))
 		next = specdiff.InUse(next, r.state, specfile.NamingSentinels(r.specText))
-		for _, line := range revisions.Reverted(history, seenSpec, next) {
+		for _, line := range revisions.Reverted(r.history, seenSpec, next) {
 			lines = append(lines, setup.SpecFile+": "+line)
 		}
 	}
@@ -184,14 +180,14 @@ func (r *run) checkRevisions(ctx context.Context) error {
 }
 
 // recheckRevisions repeats the check if Consul could not be read at the start.
-func (r *run) recheckRevisions(ctx context.Context) (err error) {
+func (r *run) recheckRevisions(ctx context.Context) error {
 	if r.state.Spec != nil {
 		return nil
 	}
-	if r.state, err = r.load(ctx); err != nil {
+	if err := r.readFleet(ctx); err != nil {
 		return err
 	}
-	return r.checkRevisions(ctx)
+	return r.checkRevisions()
 }
 
 // writeRecord stores hosts.toml on the coordinators' hosts.

@@ -13,7 +13,6 @@ import (
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/admin/security"
-	"github.com/redfleet/redfleet/admin/spec"
 	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/pki"
@@ -147,7 +146,7 @@ func (r *run) rotatePasswords(ctx context.Context) error {
 			}
 		}
 	}
-	for _, g := range spec.UnlistedGroups(r.state, r.spec) {
+	for _, g := range r.unlistedGroups() {
 		note("group %s is not in the spec file, so its passwords were not replaced; see redfleet credentials rotate", g.Name)
 	}
 	note("replace these yourself: people's Consul tokens, the fleet CA (redfleet tls use-ca), and the coordinators' backup and webhook credentials")

@@ -38,6 +38,10 @@ type applier struct {
 	restored string
 	// chosen has the levels of the new groups whose spec names none.
 	chosen []fleet.LevelChoice
+	// adjust is Source.Adjust.
+	adjust func(fleet.Spec) fleet.Spec
+	// revisions caches the result of history.
+	revisions []revisions.Revision
 	// newFleetWarning is reported if the spec creates the fleet.
 	newFleetWarning string
 	creation        admin.FleetCreation
@@ -145,11 +149,14 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 			return p, fmt.Errorf("nothing was changed: %w", err)
 		}
 	}
+	if a.adjust != nil {
+		next = a.adjust(next)
+	}
 	next, choices, err := placeGroups(next, a.Records)
 	if err != nil {
 		return p, err
 	}
-	now, unlisted, err := a.withoutUnlisted(next)
+	now, unlisted, err := a.withoutUnlisted(ctx, next)
 	if err != nil {
 		return p, err
 	}
@@ -225,7 +232,7 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 	text, err = specfile.SpecText(next)
 	a.asked.Spec = string(text)
 	p.saved = specdiff.Save(a.s.Fleet, p.Plan, now, p.initial, a.asked, changes)
-	p.saved.Placement, p.saved.Levels = choices, a.chosen
+	p.saved.Placement, p.saved.Levels, p.saved.Risks = choices, a.chosen, describeRisks(p.Plan)
 	if len(p.saved.Lines) > 0 && !a.unseen {
 		p.saved.Undoes = a.warnOfOutdatedFile(ctx, next)
 	}
@@ -259,14 +266,17 @@ func checkAgentVersions(p specdiff.Plan, now fleet.State) error {
 	return nil
 }
 
+// history returns the revisions of the spec, or none if the token cannot read them, as with an older policy.
+func (a *applier) history(ctx context.Context) []revisions.Revision {
+	if a.revisions == nil && !a.s.IsGroupScoped() && a.Records.Spec != nil {
+		a.revisions, _ = loadRevisions(ctx, a.Editor)
+	}
+	return a.revisions
+}
+
 // warnOfOutdatedFile prints and returns the earlier changes that a spec would undo.
 func (a *applier) warnOfOutdatedFile(ctx context.Context, next fleet.Spec) []string {
-	var history []revisions.Revision
-	if !a.s.IsGroupScoped() && a.Records.Spec != nil {
-		// A token with an older policy cannot read it. The groups' records still name removed nodes.
-		history, _ = loadRevisions(ctx, a.Editor)
-	}
-	undone := revisions.Undone(history, a.Records, next)
+	undone := revisions.Undone(a.history(ctx), a.Records, next)
 	for _, text := range undone {
 		a.s.Progressf("warning: %s", text)
 	}

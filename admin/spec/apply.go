@@ -74,7 +74,7 @@ func Apply(ctx context.Context, c *admin.Client, r ApplyRequest, ui admin.UI) (_
 		return nil, err
 	}
 	a := newApplier(s, r.ApplyOptions)
-	a.creation = r.FleetCreation
+	a.creation, a.adjust = r.FleetCreation, r.Adjust
 	if specdiff.IsSaved(text) {
 		return a.applySaved(ctx, source, text, r.Given)
 	}

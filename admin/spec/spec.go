@@ -39,6 +39,8 @@ type Source struct {
 	File string `arg:"file,file"`
 	// Spec, if set, is used instead of the content of File, which then only names it in messages.
 	Spec *fleet.Spec
+	// Adjust, if set, changes the validated spec before it is compared with the fleet.
+	Adjust func(fleet.Spec) fleet.Spec
 }
 
 func readSource(s *admin.Session, source Source) (name string, text []byte, err error) {
@@ -80,6 +82,7 @@ func Plan(ctx context.Context, c *admin.Client, r PlanRequest, ui admin.UI) (_ *
 		return nil, fmt.Errorf("%s is JSON and looks like a saved plan; pass a TOML spec, or run the plan with redfleet apply", source)
 	}
 	a := newApplier(s, ApplyOptions{PlanOptions: r.PlanOptions})
+	a.adjust = r.Adjust
 	p, err := a.plan(ctx, source, content)
 	if err != nil {
 		return nil, err

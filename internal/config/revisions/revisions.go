@@ -187,3 +187,21 @@ func unpack(packed []byte) (spec fleet.Spec, err error) {
 	err = json.NewDecoder(io.LimitReader(z, maxUnpackedSize)).Decode(&spec)
 	return spec, err
 }
+
+// CreatedBy returns the command that last added a group to the spec, or "" if that is older than the history.
+func CreatedBy(list []Revision, group string) string {
+	for i := len(list) - 1; i >= 0; i-- {
+		if _, has := list[i].Spec.Group(group); !has {
+			continue
+		}
+		if list[i].Number == 1 {
+			return list[i].Command
+		}
+		if i > 0 && list[i-1].Readable() {
+			if _, had := list[i-1].Spec.Group(group); !had {
+				return list[i].Command
+			}
+		}
+	}
+	return ""
+}

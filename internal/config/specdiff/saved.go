@@ -33,6 +33,8 @@ type Saved struct {
 	Placement []fleet.Choice `json:"placement,omitempty"`
 	// Levels lists the durability levels that were chosen for new groups.
 	Levels []fleet.LevelChoice `json:"levels,omitempty"`
+	// Risks describes the changes for which apply needs confirmation.
+	Risks []string `json:"-"`
 	// State holds the facts that the plan assumes, keyed by description. For use by `apply` only.
 	State map[string]string `json:"state"`
 }
