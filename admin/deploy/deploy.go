@@ -51,6 +51,8 @@ type run struct {
 	members map[string]consul.Member
 	state   fleet.State
 	history []revisions.Revision
+	// portNotes names the ports that new groups get instead of the default ones.
+	portNotes []string
 	// consulVersion is that of the running Consul, which new hosts get too.
 	consulVersion string
 	// record is set once it has been written.
@@ -153,6 +155,9 @@ func (r *run) check(ctx context.Context) error {
 		return err
 	}
 	if err := r.readConsul(ctx); err != nil {
+		return err
+	}
+	if err := r.completeSpec(); err != nil {
 		return err
 	}
 	if !r.formed {
@@ -339,7 +344,7 @@ func (r *run) applySpec(ctx context.Context) error {
 	}
 	request := param.Defaults[spec.ApplyRequest]()
 	request.File, request.Yes, request.Waiting = r.path(setup.SpecFile), r.request.Yes, admin.Waiting{Wait: true, Timeout: r.request.Timeout}
-	request.FleetCreation = r.request.FleetCreation
+	request.FleetCreation, request.Adjust = r.request.FleetCreation, r.adjustSpec
 	r.ui.Progress("applying " + request.File)
 	applied, err := spec.Apply(ctx, client, request, r.ui)
 	if err != nil {

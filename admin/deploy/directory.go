@@ -32,7 +32,7 @@ type directory struct {
 	key   secret.Key
 
 	// The remaining fields are needed only to deploy.
-	// givenSpec is the spec as written, and spec has its defaults.
+	// givenSpec is the spec as it was parsed. spec also has what the file leaves to the fleet, once that is known.
 	givenSpec, spec fleet.Spec
 	specText        []byte
 	packages        []packageFile
@@ -136,9 +136,9 @@ func (d *directory) checkSpec() error {
 	if d.spec.Fleet.Name != d.Fleet {
 		return fmt.Errorf("this is the spec of fleet %q, but %s is the key of fleet %q", d.spec.Fleet.Name, d.KeyFile(), d.Fleet)
 	}
-	nodes := d.hosts.With(specfile.RoleNode)
+	nodes, omitsTLS := d.hosts.With(specfile.RoleNode), specfile.OmittingTLS(d.specText)
 	for _, g := range d.spec.Groups {
-		if d.lacksTLS(g) {
+		if d.lacksTLS(g) && !slices.Contains(omitsTLS, g.Name) {
 			return fmt.Errorf("group %s needs tls = \"on\", because %s has secure = true; %s",
 				g.Name, setup.HostsFile, d.exemptAdvice(g.Name))
 		}

@@ -27,6 +27,7 @@ func (r *run) planSpec(ctx context.Context) error {
 	if r.state.Spec == nil {
 		groups := cmp.Or(strings.Join(r.groupNames(), ", "), "a fleet without groups")
 		r.result.Changed, r.result.Spec = true, []string{"create " + groups}
+		r.result.Notes = append(r.result.Notes, r.portNotes...)
 		return r.chooseLevels()
 	}
 	client, err := r.admin()
@@ -34,7 +35,8 @@ func (r *run) planSpec(ctx context.Context) error {
 		return err
 	}
 	request := param.Defaults[spec.PlanRequest]()
-	request.File, request.Adjust = r.path(setup.SpecFile), r.withoutJoiningNodes
+	request.File = r.path(setup.SpecFile)
+	request.Adjust = func(parsed fleet.Spec) fleet.Spec { return r.withoutJoiningNodes(r.adjustSpec(parsed)) }
 	plan, err := spec.Plan(ctx, client, request, r.ui)
 	if plan == nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/admin/setup"
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // laterChecks returns the preflight checks that can pass only once the host is set up, and the one that checkPorts
@@ -94,7 +95,14 @@ func (r *run) checkCache(h *host) error {
 
 func (r *run) preflight(ctx context.Context, h *host, staged string) ([]preflight.Result, error) {
 	ignored := append(laterChecks(), r.hosts.IgnoreChecks...)
-	if len(r.spec.Groups) == 0 {
+	// The host gets the ports that were chosen. Groups that are placed by label have no nodes yet.
+	placed := func(g fleet.GroupSpec) bool { return g.Place != nil }
+	named := fleet.Spec{Fleet: r.spec.Fleet, Groups: slices.DeleteFunc(slices.Clone(r.spec.Groups), placed)}
+	text, err := specfile.SpecText(named)
+	if err != nil {
+		return nil, err
+	}
+	if len(named.Groups) == 0 {
 		ignored = append(ignored, "spec") // it warns of a node without instances
 	}
 	if r.hasAdopted(h) { // they may still run under their old units, which join recognizes from the node's goal
@@ -102,7 +110,7 @@ func (r *run) preflight(ctx context.Context, h *host, staged string) ([]prefligh
 	}
 	args := slices.Concat([]string{staged, "--spec", setup.SpecFile, "--node", h.Name, "--address", h.Address},
 		repeatFlag("--ignore", ignored))
-	out, err := h.run(ctx, files{setup.SpecFile: {content: r.specText}}.archive(), "preflight", args...)
+	out, err := h.run(ctx, files{setup.SpecFile: {content: text}}.archive(), "preflight", args...)
 	var doc preflight.Document
 	if err == nil {
 		err = json.Unmarshal([]byte(out), &doc)

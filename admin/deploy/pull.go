@@ -18,7 +18,9 @@ import (
 	"github.com/redfleet/redfleet/admin/setup"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
 // PullRequest is the request of [Pull].
@@ -214,11 +216,8 @@ func (p *puller) pullFromConsul(ctx context.Context, deployed record) error {
 		return err
 	}
 	client.Begin("pull", p.ui).AuditRead(ctx, "") // the directory now has the fleet key and the tokens
-	own, _ := os.ReadFile(p.path(setup.SpecFile))
-	spec, _, err := specfile.ParseSpec(setup.SpecFile, own)
-	spec = spec.WithKeptLevels(state.Spec.Spec, specfile.OmittingDurability(own))
-	if err != nil || len(specdiff.DiffSpecs(spec, state.Spec.Spec)) > 0 {
-		text, err := specfile.SpecText(state.Spec.Spec)
+	if !p.hasSpecOf(state) {
+		text, err := pulledSpec(state)
 		if err == nil {
 			err = p.replace(p.path(setup.SpecFile), text)
 		}
@@ -227,6 +226,16 @@ func (p *puller) pullFromConsul(ctx context.Context, deployed record) error {
 		}
 	}
 	return p.saveRevisions(ctx, deployed.Revision)
+}
+
+// hasSpecOf reports whether the directory's spec means the same as the stored one.
+func (p *puller) hasSpecOf(state fleet.State) bool {
+	text, _ := textfile.Read(p.path(setup.SpecFile)) // a missing file is not valid
+	own, _, err := specfile.ParseSpec(setup.SpecFile, text)
+	if err == nil {
+		own, _, err = p.completed(own.WithKeptLevels(state.Spec.Spec, specfile.OmittingDurability(text)), text, state, nil)
+	}
+	return err == nil && len(specdiff.DiffSpecs(own, state.Spec.Spec)) == 0
 }
 
 // pullTokens saves the tokens that Consul has.

@@ -110,7 +110,7 @@ func (r *run) describe() *Result {
 		!slices.ContainsFunc(r.all, func(h *host) bool { return h.plan.manual }) {
 		result.Notes = append(result.Notes, "each coordinator gets its own token; afterwards, delete the shared one from Consul, and "+shared)
 	}
-	result.Notes = slices.Concat(result.Notes, r.adoptionNotes(), r.plaintextNotes())
+	result.Notes = slices.Concat(result.Notes, r.adoptionNotes(), r.tlsNotes(), r.plaintextNotes())
 	return result
 }
 

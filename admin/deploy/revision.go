@@ -164,7 +164,7 @@ func (r *run) checkRevisions() error {
 	seenHosts, seenSpec := r.seenRevisions()
 	lines := newestRecord(r.all).reverted(seenHosts, r.values())
 	if r.state.Spec != nil {
-		next := r.givenSpec.WithKeptLevels(r.state.Spec.Spec, specfile.OmittingDurability(r.specText))
+		next := r.spec.WithKeptLevels(r.state.Spec.Spec, specfile.OmittingDurability(r.specText))
 		next = specdiff.InUse(next, r.state, specfile.NamingSentinels(r.specText))
 		for _, line := range revisions.Reverted(r.history, seenSpec, next) {
 			lines = append(lines, setup.SpecFile+": "+line)
@@ -185,6 +185,9 @@ func (r *run) recheckRevisions(ctx context.Context) error {
 		return nil
 	}
 	if err := r.readFleet(ctx); err != nil {
+		return err
+	}
+	if err := r.completeSpec(); err != nil {
 		return err
 	}
 	return r.checkRevisions()

@@ -54,6 +54,7 @@ func runWith(s *admintest.Site, groups string, edits ...func(*run)) *run {
 	errtest.Must(t, os.WriteFile(r.path(setup.SpecFile), []byte("[fleet]\nname = 'shop'\n"+groups), 0o600))
 	errtest.Must(t, r.readInputs(t.Context()))
 	errtest.Must(t, r.readFleet(t.Context()))
+	errtest.Must(t, r.completeSpec())
 	r.result = r.describe()
 	return r
 }
@@ -122,5 +123,48 @@ func TestACorrectedLimitPrecedesAReplacement(t *testing.T) {
 	}
 	if _, differs := runWith(s, mainGroup+"config.maxmemory = '2gb'\n"+other).specForNewHosts(); differs {
 		t.Error("without a new host, the spec is applied in two steps")
+	}
+}
+
+func TestAGroupNeedsOnlyANameAndItsNodes(t *testing.T) {
+	t.Parallel()
+	s := admintest.NewSite(t)
+	store(s, "apply", mainGroup+"tls = 'on'")
+	const bare = "[[group]]\nname = '%s'\nnodes = ['n1', 'n2', 'n3']\n"
+	r := runWith(s, fmt.Sprintf(bare+bare+bare, "cart", "main", "open"), func(r *run) {
+		r.hosts.Secure, r.hosts.PlaintextGroups = true, []string{"open"}
+	})
+	var got []string
+	for _, g := range r.spec.Groups {
+		got = append(got, fmt.Sprintf("%s:%d tls=%s", g.Name, g.Port, g.TLS))
+	}
+	if want := "[cart:6389 tls=on main:6379 tls=on open:6399 tls=]"; fmt.Sprint(got) != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if !strings.Contains(fmt.Sprint(r.result.Notes), `group cart gets tls = "on"`) {
+		t.Errorf("the notes are %q", r.result.Notes)
+	}
+	if r = runWith(s, mainGroup); r.spec.Groups[0].TLS != fleet.TLSOn {
+		t.Error("removing secure from hosts.toml would end the group's TLS")
+	}
+}
+
+func TestPullWritesAShortSpecThatChangesNothing(t *testing.T) {
+	t.Parallel()
+	s := admintest.NewSite(t)
+	store(s, "apply", mainGroup+"[[group]]\nname = 'cart'\nnodes = ['n1', 'n2', 'n3']\ntls = 'on'\n")
+	s.Put(s.Keys.Group("main"), fleet.Group{Format: fleet.Format, ID: "main", Name: "main", Topology: fleet.Sentinel,
+		Phase: fleet.PhaseServing, MemoryLimit: 512 << 20})
+	_, groups, _ := strings.Cut(string(errtest.Value(pulledSpec(s.Editor().Records))), "name = \"shop\"\n")
+	const want = `[[group]] name = "main" nodes = ["n1", "n2", "n3"] port = 6379 tls = "off" durability = "fast" ` +
+		`[group.sentinel] port = 26379 [group.config] maxmemory = "512mb" ` +
+		`[[group]] name = "cart" nodes = ["n1", "n2", "n3"] port = 6389 tls = "on" durability = "fast" ` +
+		`[group.sentinel] port = 26389 [group.config] maxmemory = "0"`
+	if got := strings.Join(strings.Fields(groups), " "); got != want {
+		t.Errorf("got\n%s, want\n%s", got, want)
+	}
+	r := runWith(s, groups)
+	if err := r.planSpec(t.Context()); err != nil || r.result.Changed || !(&puller{session: r.session}).hasSpecOf(r.state) {
+		t.Errorf("the pulled spec differs from the fleet's: %v, %q", err, r.result.Spec)
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/redfleet/redfleet/admin/speccheck"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/ha/topology"
 )
 
 // groupName is the name of a new fleet's first group.
@@ -17,7 +16,7 @@ const groupName = "main"
 //go:embed fleet.toml.tmpl
 var specTemplate string
 
-// specText returns the spec with a comment on each key.
+// specText returns the spec, followed by examples of other groups.
 func (p Plan) specText() (string, error) {
 	t, err := template.New("fleet.toml").Parse(specTemplate)
 	if err != nil {
@@ -28,8 +27,7 @@ func (p Plan) specText() (string, error) {
 	var b strings.Builder
 	err = t.Execute(&b, map[string]any{
 		"Fleet": p.Fleet, "Group": groupName, "Topology": p.Topology, "Engine": p.Engine,
-		"Nodes": tomlArray(spec.Nodes), "First": p.Nodes[0].Name, "Sentinel": topology.Has(p.Topology, fleet.KindSentinel),
-		"SentinelNodes": tomlArray(spec.Sentinel.Nodes), "Quorum": spec.Sentinel.Quorum, "Shards": spec.Shards, "TLS": p.TLS,
+		"Nodes": tomlArray(spec.Nodes), "Shards": spec.Shards, "TLS": p.TLS,
 		"NoGroup": p.NoGroup, "Durability": p.level(), "Cache": p.Cache, "HasUsers": p.hasUsers(), "User": app.Name,
 		"Commands": tomlArray(app.Commands), "Keys": tomlArray(app.Keys), "Channels": tomlArray(app.Channels),
 	})

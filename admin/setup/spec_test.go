@@ -3,6 +3,8 @@ package setup
 import (
 	"fmt"
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/config/specfile"
@@ -34,9 +36,33 @@ func TestTheSpecHasAUserUnlessTheEngineMayBeRedis6(t *testing.T) {
 			errtest.Must(t, err)
 			return fleet.SameUsers(spec.Groups[0].Users, []fleet.UserSpec{fleet.ApplicationUser()})
 		}
+		text, _, _ = strings.Cut(text, "\n## ") // without the examples
 		enabled := regexp.MustCompile(`(?m)^# (\[\[group.user|name = |commands = |keys = |channels = )`).ReplaceAllString(text, "$1")
 		if hasUser(text) != c.want || !hasUser(enabled) {
 			t.Errorf("%s: want the user enabled = %t in:\n%s", name, c.want, text)
 		}
+	}
+}
+
+func TestTheSpecIsShortAndShowsThreeKindsOfGroups(t *testing.T) {
+	plan := Plan{Fleet: "shop", Topology: fleet.Sentinel, Engine: fleet.EngineValkey, TLS: true,
+		Nodes: []Node{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}}, Deploy: specfile.Hosts{Packages: []string{"redfleet.deb"}}}
+	text := errtest.Value(plan.specText())
+	if lines := strings.Count(text, "\n"); lines > 60 {
+		t.Errorf("the spec has %d lines", lines)
+	}
+	first, examples, _ := strings.Cut(text, "\n## ")
+	spec, warnings, err := specfile.ParseSpec(SpecFile, []byte(first+"\n## "+strings.ReplaceAll(examples, "\n# ", "\n")))
+	if err != nil || len(warnings) > 0 {
+		t.Fatalf("with the examples enabled: %v, %v", err, warnings)
+	}
+	var got []string
+	for _, g := range spec.Groups {
+		got = append(got, fmt.Sprintf("%s %s %s %s users=%d backup=%t", g.Name, g.Engine, g.TLS, g.Durability, len(g.Users), g.Backup.To != ""))
+	}
+	want := []string{"main valkey on synchronous users=1 backup=false", "jobs valkey on synchronous users=1 backup=true",
+		"sessions valkey on synchronous users=1 backup=true", "cache valkey on fast users=1 backup=false"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
 	"github.com/redfleet/redfleet/internal/config/placement"
+	"github.com/redfleet/redfleet/internal/config/ports"
 	"github.com/redfleet/redfleet/internal/config/revisions"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/config/specfile"
@@ -87,7 +88,7 @@ func (a *applier) checkSpec(ctx context.Context, source string, text []byte) (fl
 		return a.findOnNodes(ctx, spec.Fleet.Name, name)
 	}
 	a.where.Levels = func(spec fleet.Spec, unnamed []string) (map[string]speccheck.Level, error) {
-		return a.findLevels(ctx, spec, unnamed)
+		return a.findLevels(ctx, source, text, spec, unnamed)
 	}
 	r, err := speccheck.Text(ctx, source, text, a.where)
 	if err != nil {
@@ -152,9 +153,13 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 	if a.adjust != nil {
 		next = a.adjust(next)
 	}
-	next, choices, err := placeGroups(next, a.Records)
+	resolved, err := a.place(ctx, source, text, next)
 	if err != nil {
 		return p, err
+	}
+	next = resolved.spec
+	for _, note := range resolved.notes {
+		a.s.Progressf("note: %s", note)
 	}
 	now, unlisted, err := a.withoutUnlisted(ctx, next)
 	if err != nil {
@@ -232,7 +237,7 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 	text, err = specfile.SpecText(next)
 	a.asked.Spec = string(text)
 	p.saved = specdiff.Save(a.s.Fleet, p.Plan, now, p.initial, a.asked, changes)
-	p.saved.Placement, p.saved.Levels, p.saved.Risks = choices, a.chosen, describeRisks(p.Plan)
+	p.saved.Placement, p.saved.Levels, p.saved.Risks = resolved.choices, a.chosen, describeRisks(p.Plan)
 	if len(p.saved.Lines) > 0 && !a.unseen {
 		p.saved.Undoes = a.warnOfOutdatedFile(ctx, next)
 	}
@@ -409,5 +414,6 @@ func (a *applier) checkGroupAdminFirst(ctx context.Context, source string, text 
 	if a.Records.Spec != nil {
 		spec = spec.WithKeptLevels(a.Records.Spec.Spec, specfile.OmittingDurability(text))
 	}
+	spec, _ = ports.Fill(spec, specfile.OmittedPorts(text), PortsOf(a.Records, nil, false))
 	return checkGroupAdminChange(specdiff.InUse(spec, a.Records, specfile.NamingSentinels(text)).Groups[0], a.Records)
 }

@@ -12,15 +12,17 @@ import (
 
 // findLevels returns the durability levels of the groups whose file names none. An existing group keeps its level, and
 // the choices for new groups are noted in a.chosen.
-func (a *applier) findLevels(ctx context.Context, spec fleet.Spec, unnamed []string) (map[string]speccheck.Level, error) {
+func (a *applier) findLevels(
+	ctx context.Context, source string, text []byte, spec fleet.Spec, unnamed []string,
+) (map[string]speccheck.Level, error) {
 	if len(spec.Groups) == 1 {
 		a.s.Group = spec.Groups[0].Name
 	}
 	if a.open(ctx, spec.Fleet.Name) != nil {
 		return nil, nil // checkSpec returns that error after the problems of the file
 	}
-	if placed, _, err := placeGroups(spec, a.Records); err == nil { // otherwise planning reports it
-		spec = placed
+	if resolved, err := a.place(ctx, source, text, spec); err == nil { // otherwise planning reports it
+		spec = resolved.spec
 	}
 	existing := existingGroups(a.Records)
 	levels := map[string]speccheck.Level{}

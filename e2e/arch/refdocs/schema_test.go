@@ -131,10 +131,9 @@ func initSpec(t *testing.T, topology string, shards int) string {
 	var out strings.Builder
 	err := template.Must(template.ParseFiles(root+"admin/setup/fleet.toml.tmpl")).Execute(&out, object{
 		"Fleet": "shop", "Group": "main", "Engine": "redis", "Topology": topology, "Shards": shards,
-		"Sentinel": shards == 0, "Nodes": `["n1"]`, "SentinelNodes": `["n1"]`, "First": "n1", "Quorum": 1,
+		"Nodes": `["n1"]`, "TLS": true, "HasUsers": true,
 		"User": "app", "Commands": `["+@all"]`, "Keys": `["~*"]`, "Channels": `["&*"]`,
 	})
 	errtest.Must(t, err)
-	text := strings.Replace(out.String(), "# password = ", "## ", 1) // the first of two alternatives
-	return regexp.MustCompile(`(?m)^# (\[|[\w-]+ = )`).ReplaceAllString(text, "$1")
+	return regexp.MustCompile(`(?m)^# (\[|[\w-]+ = )`).ReplaceAllString(out.String(), "$1")
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/BurntSushi/toml"
 
+	"github.com/redfleet/redfleet/internal/config/ports"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
@@ -28,7 +29,7 @@ func ReadSpec(path string) (fleet.Spec, []fleet.Problem, error) {
 
 // ParseSpec is like ReadSpec, but parses text and uses name in messages. It also accepts groups
 // placed by label, which get placeholder nodes. The level of a group that names no durability depends on the fleet;
-// here it is "fast", unless the group is only valid as a synchronous one.
+// here it is "fast", unless the group is only valid as a synchronous one. Omitted ports are those of a new fleet.
 func ParseSpec(name string, text []byte) (fleet.Spec, []fleet.Problem, error) {
 	return ParseSpecWithLevels(name, text, nil)
 }
@@ -49,7 +50,7 @@ func ParseSpecWithLevels(name string, text []byte, levels map[string]fleet.Durab
 			s.Groups[i].Durability = fleet.Synchronous
 		}
 	}
-	s = s.WithDefaults()
+	s, _ = ports.Fill(s.WithDefaults(), ports.OmittedIn(s), ports.Surroundings{})
 	warnings, invalid := s.Validate()
 	warnings = append(warnings, unnamed...)
 	errs = append(errs, invalid...)
@@ -90,6 +91,20 @@ func NamingSentinels(text []byte) []string {
 // OmittingDurability returns the groups for which text names no durability level.
 func OmittingDurability(text []byte) []string {
 	return groupsWhere(text, func(g fleet.GroupSpec) bool { return g.Durability == "" })
+}
+
+// OmittingTLS returns the groups for which text names no TLS mode.
+func OmittingTLS(text []byte) []string {
+	return groupsWhere(text, func(g fleet.GroupSpec) bool { return g.TLS == "" })
+}
+
+// OmittedPorts returns the ports that text leaves out, by group.
+func OmittedPorts(text []byte) map[string]ports.Omitted {
+	var s fleet.Spec
+	if _, err := parse("", text, &s); err != nil {
+		return nil
+	}
+	return ports.OmittedIn(s)
 }
 
 // groupsWhere returns the names of the groups in text that match before defaults are applied.
