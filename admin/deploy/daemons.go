@@ -142,10 +142,13 @@ func (s *session) failedChecks(ctx context.Context, wait admin.Waiting, ignored 
 	return admin.WithCode(admin.ExitCheckFailed, errors.Join(failed...))
 }
 
+// proxySecrets has patterns for the secrets of a proxy in /etc/redfleet.
+const proxySecrets = "proxy.token* proxy.key* proxy.tls.key proxy.*.password"
+
 // secretsOf returns the units of a role and patterns for its secrets in /etc/redfleet.
 func secretsOf(role string) (units, files string) {
 	if role == specfile.RoleProxy {
-		return join.AddressUnit + " " + join.ProxyUnit, "proxy.token* proxy.key*"
+		return join.AddressUnit + " " + join.ProxyUnit, proxySecrets
 	}
 	return join.CoordinatorUnit, "coordinator.token* vault.token notify.* backup.* fleet.key.*"
 }

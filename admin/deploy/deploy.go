@@ -32,7 +32,7 @@ type Request struct {
 	DryRun    bool          `flag:"dry-run" help:"check the hosts and show the changes without making them"`
 	Yes       bool          `flag:"yes" help:"skip the confirmation prompts for replacing hosts, removing roles and risky changes of the spec"`
 	SkipGate  bool          `flag:"skip-health-gate" help:"upgrade redfleet even if the fleet is not healthy"`
-	Revert    bool          `flag:"revert-changes" help:"deploy even if that undoes changes that this copy of the directory has not seen"`
+	Revert    bool          `flag:"revert-changes" help:"deploy even if that undoes manual edits, or changes that this copy of the directory has not seen"`
 	Rotate    bool          `flag:"rotate-secrets" help:"also replace the keys, tokens and passwords that a removed host may know"`
 	FixKernel bool          `flag:"fix-kernel" help:"apply the kernel settings that preflight recommends, and persist them"`
 	Timeout   time.Duration `flag:"timeout" default:"15m" help:"maximum time to wait for a replacement, and for the spec to be verified"`
@@ -117,7 +117,7 @@ func deploy(ctx context.Context, caller admin.Caller, request Request, ui admin.
 		return nil, err
 	}
 	for _, phase := range []func(*run, context.Context) error{(*run).prepareHosts, (*run).completeConsul, (*run).joinHosts, (*run).updateHosts,
-		(*run).convertLogStores, (*run).fixKernel, (*run).recheckRevisions, (*run).applySpec, last} {
+		(*run).applySettings, (*run).convertLogStores, (*run).fixKernel, (*run).recheckRevisions, (*run).applySpec, last} {
 		if err := phase(r, ctx); err != nil {
 			return nil, interrupted(err, r.result.Changed)
 		}
@@ -165,7 +165,11 @@ func (r *run) check(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := cmp.Or(r.checkRevisions(), r.checkSecure(), each(r.all, r.checkNames)); err != nil {
+	if err := cmp.Or(r.checkRevisions(), r.checkManualEdits(), r.checkSecure(), each(r.all, r.checkNames)); err != nil {
+		return err
+	}
+	keepsVersion := r.where(func(h *host) bool { return h.plan.own().name == "" })
+	if err := each(keepsVersion, func(h *host) error { return checkVersion(h, h.plan.settings, r.state) }); err != nil {
 		return err
 	}
 	if err := each(r.all, func(h *host) error { return cmp.Or(r.planMove(h), r.checkVacated(ctx, h)) }); err != nil {
@@ -257,6 +261,9 @@ func (r *run) risks() (risks []string) {
 		}
 		if optional := r.hosts.OptionalClientCerts; optional != nil && !*optional && h.facts.proxy.OptionalClientCerts {
 			risks = append(risks, "The proxy on "+h.Name+" will refuse TLS clients without a certificate.")
+		}
+		for _, loss := range h.plan.settings.losses {
+			risks = append(risks, h.Name+" will "+loss+".")
 		}
 		for _, group := range r.endedExemptions(h.Host, h.facts) {
 			risks = append(risks, "The proxy on "+h.Name+" will no longer exempt group "+group+" from TLS.")

@@ -35,8 +35,10 @@ type directory struct {
 	// givenSpec is the spec as it was parsed. spec also has what the file leaves to the fleet, once that is known.
 	givenSpec, spec fleet.Spec
 	specText        []byte
-	packages        []packageFile
-	binaries        map[string]consulBinary
+	// settings holds the daemons' settings of hosts.toml, with the content of each file in place of its path.
+	settings specfile.Settings
+	packages []packageFile
+	binaries map[string]consulBinary
 	// secrets holds the credentials of a Consul that deploy manages, by path below the directory. unsaved lists the
 	// new ones.
 	secrets map[string][]byte
@@ -120,6 +122,9 @@ func (d *directory) readInputs(ctx context.Context) (err error) {
 	if err := d.checkSpec(); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
+	if err := d.readSettings(); err != nil {
+		return err
+	}
 	if d.packages, err = findPackages(d.hosts.Packages); err != nil {
 		return fmt.Errorf("%s: packages: %w", d.path(setup.HostsFile), err)
 	}
@@ -196,7 +201,7 @@ func (d *directory) loadSecret(name string, generate func() ([]byte, error)) (er
 // ignoreSecrets keeps the secrets out of Git, also in secrets_dir, unless that is read-only.
 func (d *directory) ignoreSecrets() error {
 	for _, dir := range []string{d.Dir, d.secretPath("")} {
-		_, err := setup.IgnoreSecrets(dir)
+		_, err := setup.IgnoreSecrets(dir, d.secretFilesIn(dir)...)
 		if readOnly := errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS); err != nil && !readOnly {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,6 +44,10 @@ type facts struct {
 	noexec, selinux bool
 	// active lists running units, and exists a few paths of interest.
 	active, exists []string
+	// networks lists the networks in which the host has an address, if it can tell.
+	networks []netip.Prefix
+	// writable is the ReadWritePaths of the coordinator's unit.
+	writable string
 	// files holds the contents of /etc/redfleet, and some of Consul's settings.
 	files map[string][]byte
 
@@ -77,6 +82,12 @@ func parseFacts(text string) (facts, error) {
 			f.active = append(f.active, value)
 		case "exists":
 			f.exists = append(f.exists, value)
+		case "network":
+			if network, err := netip.ParsePrefix(value); err == nil && !network.IsSingleIP() {
+				f.networks = append(f.networks, network.Masked())
+			}
+		case "writable":
+			f.writable = value
 		case "file":
 			content, err := base64.StdEncoding.DecodeString(first)
 			if err != nil {

@@ -107,6 +107,8 @@ step_facts() { # PACKAGE…
 	cache=$([ -d "$staged" ] && echo "$staged" || echo /var/cache)
 	echo "cache $(df -Pk "$cache" | awk 'NR == 2 { print $4 }') $(findmnt -no OPTIONS -T "$cache" | tail -n 1)"
 	[ ! -r /sys/fs/selinux/enforce ] || echo "selinux $(cat /sys/fs/selinux/enforce)"
+	! has ip || ip -o address show scope global | awk '{ print "network", $4 }'
+	echo "writable $(systemctl show --property=ReadWritePaths --value redfleet-coordinator.service 2>/dev/null)"
 	for path in /etc/redfleet/* "$consul_dir"/* "$consul_dir"*.json "$keyring"; do
 		[ ! -f "$path" ] || [ "$(stat -Lc %s "$path")" -gt 1000000 ] || echo "file $(base64 -w 0 "$path") $path"
 	done
@@ -198,10 +200,12 @@ step_fix_kernel() {
 	quietly sh -c 'redfleet preflight --fix --yes || [ $? = 3 ]'
 }
 
+unit_escape() { printf '%s\n' "$1" | sed 's/["\\]/\\&/g; s/%/%%/g'; }
+
 step_data_dir() { # DIR
 	mkdir -p "$1" "$units/redfleet-agent.service.d"
 	chmod o+x "$1"
-	printf '[Service]\nReadWritePaths="%s"\n' "$(echo "$1" | sed 's/["\\]/\\&/g; s/%/%%/g')" >"$units/redfleet-agent.service.d/10-data-dir.conf"
+	printf '[Service]\nReadWritePaths="%s"\n' "$(unit_escape "$1")" >"$units/redfleet-agent.service.d/10-data-dir.conf"
 	systemctl daemon-reload
 }
 
@@ -314,8 +318,64 @@ step_reload_proxy() {
 	touch -d "$modified" /etc/redfleet/proxy.toml
 }
 
+# pass_files makes systemd give a daemon the secret files that its unit does not list.
+pass_files() { # DAEMON FILE…
+	dropin=$units/redfleet-$1.service.d/10-secrets.conf
+	shift
+	lines=$(for file; do
+		[ ! -e "$file" ] || printf 'LoadCredential=%s:%s\nSetCredential=%s:\\n\n' "${file##*/}" "$file" "${file##*/}"
+	done)
+	[ "$lines" != "$(tail -n +2 "$dropin" 2>/dev/null)" ] || return 0
+	mkdir -p "${dropin%/*}"
+	printf '[Service]\n%s\n' "$lines" >"$dropin"
+	sync "$dropin"
+	quietly systemctl daemon-reload
+}
+
+pass_secrets() {
+	pass_files coordinator /etc/redfleet/notify.*.url /etc/redfleet/notify.*.authorization /etc/redfleet/notify.*.secret
+	pass_files proxy /etc/redfleet/proxy.tls.key /etc/redfleet/proxy.*.password
+}
+
+# check_directory fails unless a coordinator, which has no fixed user, can write to a directory through its group.
+check_directory() { # DIR
+	[ -n "$(find -H "$1" -maxdepth 0 -type d -perm -g=rwx ! -gid 0 2>/dev/null)" ] ||
+		fail "$1 must be a directory that a group other than root can write to; create it with the same GID on each host:" \
+			"groupadd --system redfleet-backup; install -d -m 2770 -g redfleet-backup $1"
+}
+
+open_directory() { # DIR
+	mkdir -p "$units/redfleet-coordinator.service.d"
+	printf '[Service]\nReadWritePaths="-%s"\nSupplementaryGroups=%s\nUMask=0007\n' "$(unit_escape "$1")" "$(stat -Lc %g "$1")" \
+		>>"$units/redfleet-coordinator.service.d/10-directories.conf"
+	sync "$units/redfleet-coordinator.service.d/10-directories.conf"
+	quietly systemctl daemon-reload
+}
+
+# step_settings installs settings, lets the coordinator write to each DIR, and performs ACTIONS such as reload:UNIT. Like
+# step_reload_proxy, it keeps the times of the files.
+step_settings() { # ACTIONS OBSOLETE DIR…
+	actions=$1 obsolete=$2
+	shift 2
+	for dir; do check_directory "$dir"; done
+	times=$(stat -c '%n %.Y' /etc/redfleet/*.toml)
+	receive
+	# shellcheck disable=SC2086 # a list of paths
+	rm -f $obsolete
+	for dir; do open_directory "$dir"; done
+	pass_secrets
+	for action in $actions; do
+		case $action in
+		disable:*) quietly systemctl disable --now "${action#*:}" ;;
+		*) quietly systemctl "${action%:*}" "${action#*:}" ;;
+		esac
+	done
+	echo "$times" | while read -r file time; do touch -c -d "@$time" "$file" || true; done
+}
+
 step_join() { # SUM ENGINES COMMAND…
 	receive
+	pass_secrets
 	sum=$1 engines=$2
 	shift 2
 	[ -n "$engines" ] || quietly "$@"
@@ -364,6 +424,7 @@ step_uninstall() { # DATA CONSUL
 	fi
 	rm -rf "$staged"
 	[ -z "$1" ] || rm -f "$units/redfleet-agent.service.d/10-data-dir.conf"
+	rm -f "$units"/redfleet-*.service.d/10-secrets.conf "$units/redfleet-coordinator.service.d/10-directories.conf"
 	rmdir "$units"/redfleet-*.service.d 2>/dev/null || true
 	[ -z "$1" ] || rm -rf /var/lib/redfleet /etc/redfleet /var/cache/private/redfleet-coordinator /var/cache/redfleet-coordinator
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"maps"
 	"net"
+	"net/netip"
 	"path"
 	"slices"
 	"strings"
@@ -54,7 +55,7 @@ func (d *directory) joinInput(h specfile.Host, f facts) (j joinInput, err error)
 		j.files[flag] = file{content: content}
 		flags = append(flags, "--"+flag, flag)
 	}
-	if local := f.proxy.Local || slices.Contains(h.JoinFlags, "--local"); !local || h.Has(specfile.RoleNode) {
+	if !isLocalProxy(h, f) || h.Has(specfile.RoleNode) {
 		flags = append(flags, "--address", h.Address)
 	}
 	for _, role := range d.tokenRoles(h) {
@@ -94,6 +95,9 @@ func (d *directory) joinInput(h specfile.Host, f facts) (j joinInput, err error)
 		}
 		flags = append(flags, "--proxy")
 		pass("proxy-key", key.FileContent())
+		if address := d.virtualAddress(h, f); address != "" {
+			flags = append(flags, "--virtual-address", address, "--install-keepalived")
+		}
 	}
 	if !h.Has(specfile.RoleNode) && !h.Has(specfile.RoleProxy) {
 		return j, nil
@@ -132,6 +136,34 @@ func proxyGroups(h specfile.Host, f facts) []string {
 	groups := flags.StringSlice("group", f.proxy.Groups, "")
 	_ = flags.Parse(h.JoinFlags) // join reports invalid flags
 	return *groups
+}
+
+// isLocalProxy reports whether a host's proxy serves only that host.
+func isLocalProxy(h specfile.Host, f facts) bool {
+	return f.proxy.Local || slices.Contains(h.JoinFlags, "--local")
+}
+
+func hasJoinFlag(h specfile.Host, name string) bool {
+	return slices.ContainsFunc(h.JoinFlags, func(flag string) bool { return flag == name || strings.HasPrefix(flag, name+"=") })
+}
+
+// virtualAddress returns the address that hosts.toml makes a host's proxy share, or "".
+func (d *directory) virtualAddress(h specfile.Host, f facts) string {
+	if !appliesTo(virtualAddressKey, h, f) {
+		return ""
+	}
+	return d.hosts.Proxy.VirtualAddress
+}
+
+// checkVirtualAddress refuses an address that cannot move to the host.
+func (d *directory) checkVirtualAddress(h specfile.Host, f facts) error {
+	address, _ := netip.ParseAddr(d.virtualAddress(h, f)) // invalid if there is none
+	contains := func(network netip.Prefix) bool { return network.Contains(address) }
+	if !address.IsValid() || len(f.networks) == 0 || slices.ContainsFunc(f.networks, contains) {
+		return nil
+	}
+	return fmt.Errorf("the virtual address %s is in none of the host's networks %v, and can only move within one; "+
+		"choose an unused address there, or set a shared hostname under [proxy] instead", address, f.networks)
 }
 
 func repeatFlag(flag string, values []string) (args []string) {
@@ -191,6 +223,11 @@ func inheritedFiles(h *host, peers []*host) files {
 				p.Address, p.HTTP = "", ""
 			}
 			inherited[proxyFile] = file{[]byte(specfile.CommentedProxy(p)), true}
+			for key, path := range fileSettings(specfile.SettingsOf(specfile.CoordinatorConfig{}, p)) {
+				if content := peer.facts.files[path]; content != nil {
+					inherited[path] = file{content, isPublic(key)}
+				}
+			}
 			if exempt := peer.facts.files[exemptFile]; exempt != nil {
 				inherited[exemptFile] = file{exempt, true}
 			}

@@ -37,6 +37,8 @@ type hostPlan struct {
 	join, nodeKey, dataDir bool
 	// exemptions makes the proxy follow plaintext_groups and optional_client_certs.
 	exemptions bool
+	// settings is what hosts.toml changes in the settings of the coordinator and the proxy.
+	settings settingsChange
 	// manual is set if the operator manages the host's key, and so must run join.
 	manual bool
 	// hasRedis is set if preflight found a Redis that redfleet does not manage, and redisInTheWay if that blocks the spec.
@@ -181,7 +183,11 @@ func (d *directory) planJoin(p *hostPlan, h specfile.Host, f facts) error {
 	_, newZone := proxyZone(h, f)
 	p.exemptions = len(d.exemptionFiles(h, f)) > 0
 	p.join = p.consul || p.nodeKey || differs || newZone || f.text(joinSumFile) != input.sum() || !f.runsAll(h.Roles)
-	return nil
+	if err := d.checkVirtualAddress(h, f); err != nil {
+		return err
+	}
+	p.settings, err = d.planSettings(h, f)
+	return err
 }
 
 // The descriptions of the changes, for the plan and for progress messages.
@@ -244,6 +250,7 @@ func (h *host) changes() []string {
 	add(h.plan.nodeKey, changeNodeKey)
 	add(h.plan.join, h.changeJoin())
 	add(h.plan.exemptions && !h.plan.join, changeExemptions)
+	add(h.plan.settings.any(), h.plan.settings.String())
 	add(h.plan.logStore, changeLogStore)
 	return all
 }

@@ -55,11 +55,13 @@ func (d *directory) portsOf(to *host, from specfile.Host) (ports []port) {
 	if to.Has(specfile.RoleCoordinator) {
 		ports = append(ports, port{fleet.PagePort, "the web UI", unitOf(specfile.RoleCoordinator), true})
 	}
-	served, local := proxyGroups(to.Host, to.facts), to.facts.proxy.Local || slices.Contains(to.JoinFlags, "--local")
+	served, local := proxyGroups(to.Host, to.facts), isLocalProxy(to.Host, to.facts)
 	for _, g := range d.spec.Groups {
 		if to.Has(specfile.RoleProxy) && !local && (len(served) == 0 || slices.Contains(served, g.Name)) {
-			own := to.facts.proxy.Group[g.Name]
-			for _, number := range []int{cmp.Or(own.Port, g.Port+fleet.ProxyOffset), cmp.Or(own.ReadPort, g.Port+fleet.ProxyReadOffset)} {
+			shared, own := d.hosts.Proxy.Group[g.Name], to.facts.proxy.Group[g.Name]
+			write := cmp.Or(shared.Port, own.Port, g.Port+fleet.ProxyOffset)
+			read := cmp.Or(shared.ReadPort, own.ReadPort, g.Port+fleet.ProxyReadOffset)
+			for _, number := range []int{write, read} {
 				ports = append(ports, port{number, "the proxy", unitOf(specfile.RoleProxy), true})
 			}
 		}

@@ -54,6 +54,9 @@ func Pull(ctx context.Context, caller admin.Caller, request PullRequest, ui admi
 		err = p.pullSecrets()
 	}
 	if err == nil {
+		err = p.pullSettings()
+	}
+	if err == nil {
 		err = p.pullFromConsul(ctx, deployed)
 	}
 	if err != nil {
@@ -76,7 +79,8 @@ func (p *puller) pullHosts(ctx context.Context, destination string) (record, err
 		return record{}, err
 	}
 	deployed := newestRecord(p.all)
-	delete(deployed.Values, consulBinaryValue) // not part of the file
+	delete(deployed.Values, consulBinaryValue)                                              // not part of the file
+	maps.DeleteFunc(deployed.Values, func(key, _ string) bool { return roleOf(key) != "" }) // left to pullSettings
 	switch {
 	case deployed.Revision > 0 && !maps.Equal(deployed.Values, valuesOf(p.hosts)):
 		if err := cmp.Or(p.replace(p.path(setup.HostsFile), []byte(deployed.Text)), p.readHosts()); err != nil {

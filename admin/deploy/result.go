@@ -30,6 +30,8 @@ type Result struct {
 	Spec   []string      `json:"spec"`
 	Notes  []string      `json:"notes"`
 	Groups []GroupResult `json:"groups"`
+	// WithoutBackups lists the groups that are no cache and have no backup schedule.
+	WithoutBackups []string `json:"without_backups,omitempty"`
 	// WebUI lists the URLs of the web UI. TokenFile has a token with which to sign in.
 	WebUI     []string `json:"web_ui,omitempty"`
 	TokenFile string   `json:"token_file,omitempty"`
@@ -55,6 +57,8 @@ type GroupResult struct {
 	User string `json:"user,omitempty"`
 	// Synchronous is true if the group has synchronous durability, which only the clients of Proxies get.
 	Synchronous bool `json:"synchronous,omitempty"`
+	// Address is the virtual address or the name that the proxies share, if they have one.
+	Address *fleet.Addr `json:"address,omitempty"`
 	// Proxies lists the addresses that route to the master. Sentinels and MasterName are for Sentinel clients.
 	Proxies    []fleet.Addr `json:"proxies"`
 	Sentinels  []fleet.Addr `json:"sentinels"`
@@ -106,12 +110,41 @@ func (r *run) describe() *Result {
 		result.Changed = result.Changed || len(changes) > 0 || r.request.FixKernel
 	}
 	r.describeAccess(result)
+	result.WithoutBackups = withoutBackups(slices.Concat(r.spec.Groups, r.unlistedGroups()))
 	if shared := r.TokenFile(policy.RoleCoordinator); exists(shared) && r.usesTokens() &&
 		!slices.ContainsFunc(r.all, func(h *host) bool { return h.plan.manual }) {
 		result.Notes = append(result.Notes, "each coordinator gets its own token; afterwards, delete the shared one from Consul, and "+shared)
 	}
-	result.Notes = slices.Concat(result.Notes, r.adoptionNotes(), r.tlsNotes(), r.plaintextNotes())
+	result.Notes = slices.Concat(result.Notes, r.adoptionNotes(), r.tlsNotes(), r.plaintextNotes(), r.receiverNotes())
 	return result
+}
+
+// withoutBackups returns the names of the groups whose data should be backed up, and is not. A cache evicts any key, or
+// keeps none on disk.
+func withoutBackups(groups []fleet.GroupSpec) (names []string) {
+	for _, g := range groups {
+		config := g.WithDurability()
+		evicts := strings.HasPrefix(strings.ToLower(config.Value("maxmemory-policy")), "allkeys-")
+		isCache := evicts || !config.Persistent() && !config.Saves()
+		if !isCache && g.Backup.Interval() == 0 {
+			names = append(names, g.Name)
+		}
+	}
+	return names
+}
+
+// sharedAddress returns the address at which a group's proxies can stand in for each other, or nil. Like redfleet url, it
+// prefers a virtual address to a name.
+func sharedAddress(proxies []fleet.ProxyReport, port int) *fleet.Addr {
+	for i, p := range proxies {
+		sameName := func(other fleet.ProxyReport) bool { return other.Hostname == p.Hostname }
+		if p.Virtual != "" {
+			return &fleet.Addr{Host: p.Virtual, Port: port}
+		} else if fleet.CertifiableHost(p.Hostname) && slices.ContainsFunc(proxies[i+1:], sameName) {
+			return &fleet.Addr{Host: p.Hostname, Port: port}
+		}
+	}
+	return nil
 }
 
 // hostNotes returns each note once, with the hosts to which it applies.
@@ -184,6 +217,7 @@ func (r *run) describeGroups(ctx context.Context) error {
 		group := GroupResult{Name: g.Name, TLS: g.TLS == fleet.TLSOn, Proxies: []fleet.Addr{}, MasterName: g.Sentinel.MasterName,
 			Sentinels: addresses(g.Sentinel.Nodes, g.Sentinel.Port), Servers: addresses(g.Nodes, g.Port), Synchronous: g.IsSynchronous(),
 			User: state.Groups[g.Name].UserList.UserForApplications()}
+		var serving []fleet.ProxyReport
 		for _, h := range r.where(func(h *host) bool { return h.Has(specfile.RoleProxy) }) {
 			report := state.Proxies[h.Name].Report
 			i := slices.IndexFunc(report.Groups, func(p fleet.ProxyGroup) bool {
@@ -192,6 +226,8 @@ func (r *run) describeGroups(ctx context.Context) error {
 			switch {
 			case i >= 0 && !report.Local:
 				group.Proxies = append(group.Proxies, fleet.Addr{Host: report.Address, Port: report.Groups[i].Port})
+				serving = append(serving, report)
+				group.Address = cmp.Or(group.Address, sharedAddress(serving, report.Groups[i].Port))
 				group.ClientCertificate = group.ClientCertificate || group.TLS && !report.OptionalClientCerts
 			case i < 0 && len(proxyGroups(h.Host, h.facts)) == 0 && !g.OpensDefault(): // no proxy serves an open group
 				return fmt.Errorf("the proxy on %s does not serve group %s; see: redfleet status", h.Name, g.Name)

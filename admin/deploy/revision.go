@@ -80,6 +80,13 @@ func valuesOf(hosts specfile.Hosts) map[string]string {
 // values returns what a deployment of this directory records.
 func (d *directory) values() map[string]string {
 	values := valuesOf(d.hosts)
+	for key, value := range d.settings {
+		if value != "" && isHidden(key) {
+			values[key] = digest(value)
+		} else if value != "" {
+			values[key] = value
+		}
+	}
 	for _, arch := range slices.Sorted(maps.Keys(d.binaries)) {
 		values[consulBinaryValue] += fmt.Sprintf("%.8s", d.binaries[arch].sum)
 	}
@@ -119,9 +126,16 @@ func (r record) reverted(seen int, values map[string]string) (lines []string) {
 		host, _, isPart := strings.Cut(c.Key, ": ")
 		reverted := values[c.Key] == c.Old && r.Values[c.Key] != c.Old
 		hostInBoth := values[host] != "" && r.Values[host] != ""
-		if c.Revision > seen && reverted && (!isPart || hostInBoth) {
-			lines = append(lines, fmt.Sprintf("%s: %s would be %s instead of %s, which undoes a change by %s at %s", setup.HostsFile, c.Key,
-				cmp.Or(c.Old, "absent"), cmp.Or(r.Values[c.Key], "absent"), c.By, c.At.UTC().Format(time.DateTime+" MST")))
+		if c.Revision <= seen || !reverted || isPart && !hostInBoth {
+			continue
+		}
+		what := fmt.Sprintf("%s would be %s instead of %s", c.Key, cmp.Or(c.Old, "absent"), cmp.Or(r.Values[c.Key], "absent"))
+		if isHidden(c.Key) {
+			what = specfile.UnitOf(c.Key) + " would be as before"
+		}
+		line := fmt.Sprintf("%s: %s, which undoes a change by %s at %s", setup.HostsFile, what, c.By, c.At.UTC().Format(time.DateTime+" MST"))
+		if !slices.Contains(lines, line) {
+			lines = append(lines, line)
 		}
 	}
 	return lines

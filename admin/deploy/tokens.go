@@ -46,10 +46,7 @@ func (s *session) admin(args ...string) (*admin.Client, error) {
 // startsProxies reports whether a host runs a proxy for all groups. One that join_flags limits to some groups has
 // registered by the time the spec is applied.
 func (s *session) startsProxies() bool {
-	limitsGroups := func(flag string) bool { return flag == "--group" || strings.HasPrefix(flag, "--group=") }
-	return slices.ContainsFunc(s.all, func(h *host) bool {
-		return h.Has(specfile.RoleProxy) && !slices.ContainsFunc(h.JoinFlags, limitsGroups)
-	})
+	return slices.ContainsFunc(s.all, func(h *host) bool { return h.Has(specfile.RoleProxy) && !hasJoinFlag(h.Host, "--group") })
 }
 
 // policies returns a policy for each daemon, and those for people.

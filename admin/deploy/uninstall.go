@@ -210,7 +210,8 @@ func (s *session) stop(ctx context.Context, hosts []*host) error {
 		{"stop the daemons", "disable", units, "deploy.sum"},
 		{"stop the sentinels", "stop", "redfleet-sentinel@*"},
 		{"stop the servers", "stop", "redfleet-redis@*"},
-		{"delete the keys and tokens", "disable", "", "fleet.key* proxy.key* consul.token* coordinator.token* proxy.token* consul-client.key* " + ViewerToken},
+		{"delete the keys and tokens", "disable", "", "fleet.key* consul.token* coordinator.token* consul-client.key* " +
+			proxySecrets + " " + ViewerToken},
 	} {
 		if err := each(hosts, func(h *host) error { return s.runStep(ctx, h, step[0], nil, step[1], step[2:]...) }); err != nil {
 			return err

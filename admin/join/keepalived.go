@@ -67,7 +67,7 @@ vrrp_instance redfleet {
 func (p *planner) keepalivedFile(virtual netip.Addr) error {
 	p.plan.Address = true
 	path := filepath.Join(p.o.Etc, "keepalived.conf")
-	if old, err := os.ReadFile(path); err == nil && !p.o.Force && mentionsAddress(string(old), virtual) { //nolint:gosec // below /etc/redfleet
+	if old, err := os.ReadFile(path); err == nil && mentionsAddress(string(old), virtual) { //nolint:gosec // below /etc/redfleet
 		return nil
 	}
 	device, err := deviceOf(virtual)

@@ -139,7 +139,9 @@ func TestAVirtualAddress(t *testing.T) {
 	if err != nil || plan.Start(t.Context(), u) != nil || !slices.Equal(u.asked, []string{ProxyUnit, "reload " + AddressUnit}) {
 		t.Errorf("it asked for %v (%v)", u.asked, err)
 	}
-	m.o.Proxy.Virtual = "127.0.0.90"
+	m.o.Force = true // as deploy runs it
+	m.writes()
+	m.o.Force, m.o.Proxy.Virtual = false, "127.0.0.90"
 	m.refused("- virtual_address = 127.0.0.9")
 	m.o.Force = true
 	m.writes("proxy.toml", "keepalived.conf")

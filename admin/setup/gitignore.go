@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -18,20 +19,33 @@ const (
 	GitIgnore     = "/fleet.key*\n/tokens/\n/consul/\n/env\n*.before-pull-*\n"
 )
 
-// otherSecrets matches the node keys, proxy keys and tokens that the Ansible role and other commands add.
-const otherSecrets = "/keys/\n/*.key\n/*.token\n"
+// SecretsDir is the subdirectory for the files that the daemons' settings in hosts.toml name.
+const SecretsDir = "secrets"
+
+// otherSecrets matches SecretsDir, and the node keys, proxy keys and tokens that the Ansible role and other commands add.
+const otherSecrets = "/keys/\n/*.key\n/*.token\n/" + SecretsDir + "/\n"
+
+// patternSyntax matches the characters that have a meaning in a pattern.
+var patternSyntax = regexp.MustCompile(`[*?[\\ ]`)
 
 // IgnoreSecrets creates dir and adds the missing patterns to its GitIgnoreFile. Call it before writing a secret there.
-// The patterns are inserted first, so that the user's own exceptions take precedence.
-func IgnoreSecrets(dir string) (Outcome, error) {
+// The patterns are inserted first, so that the user's own exceptions take precedence. files lists further secrets,
+// relative to dir.
+func IgnoreSecrets(dir string, files ...string) (Outcome, error) {
+	patterns := strings.Fields(GitIgnore + otherSecrets)
+	for _, file := range files {
+		if !strings.HasPrefix(file, SecretsDir+"/") {
+			patterns = append(patterns, "/"+patternSyntax.ReplaceAllString(file, `\$0`))
+		}
+	}
 	path := filepath.Join(dir, GitIgnoreFile)
 	old, err := os.ReadFile(path) //nolint:gosec // below the operator's directory
 	if errors.Is(err, fs.ErrNotExist) {
-		return writeNew(path, []byte(GitIgnore+otherSecrets), 0o644)
+		return writeNew(path, []byte(strings.Join(patterns, "\n")+"\n"), 0o644)
 	}
 	text := strings.TrimPrefix(string(old), "\uFEFF") // Git skips a byte order mark only at the start
 	present := strings.Split(strings.ReplaceAll(text, "\r\n", "\n"), "\n")
-	missing := slices.DeleteFunc(strings.Fields(GitIgnore+otherSecrets), func(pattern string) bool {
+	missing := slices.DeleteFunc(patterns, func(pattern string) bool {
 		return slices.Contains(present, pattern)
 	})
 	if err == nil && len(missing) > 0 {

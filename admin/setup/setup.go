@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/renameio/v2"
 
@@ -55,6 +56,8 @@ type Plan struct {
 	Cache bool
 	// NoGroup leaves the first group out of the spec.
 	NoGroup bool
+	// Backup is the backup store of the first group, if any.
+	Backup string
 	// Deploy holds the settings of hosts.toml, to which Write adds the nodes.
 	Deploy specfile.Hosts
 }
@@ -110,6 +113,12 @@ func (p Plan) Check() error {
 		}
 		addresses[n.Address] = n.Name
 	}
+	if _, err := fleet.ParseStore(p.Backup); err != nil && p.Backup != "" {
+		return fmt.Errorf("--backup: %w", err)
+	}
+	if err := p.hosts().CheckSettings(); err != nil {
+		return err
+	}
 	_, errs := p.spec().Validate()
 	for _, problem := range errs {
 		return fmt.Errorf("cannot generate a valid spec for these nodes: %s: %s", problem.Path, problem.Message)
@@ -136,6 +145,9 @@ func (p Plan) spec() fleet.Spec {
 	g := fleet.GroupSpec{Name: groupName, Topology: p.Topology, Engine: p.Engine}
 	for _, n := range p.Nodes {
 		g.Nodes = append(g.Nodes, n.Name)
+	}
+	if p.Backup != "" && !p.NoGroup {
+		g.Backup = fleet.BackupSpec{To: p.Backup, Every: fleet.Period(24 * time.Hour)}
 	}
 	return fleet.Spec{Fleet: fleet.FleetSpec{Name: p.Fleet}, Groups: []fleet.GroupSpec{g}}.WithDefaults()
 }
@@ -165,11 +177,16 @@ func (p Plan) Write(policies []policy.Policy) ([]Outcome, error) {
 	if err != nil {
 		return nil, err
 	}
+	if p.ForDeploy() || p.Backup != "" {
+		if err := os.MkdirAll(filepath.Join(p.Dir, SecretsDir), 0o700); err != nil {
+			return nil, err
+		}
+	}
 	out, err := p.writeKey()
 	if err != nil {
 		return nil, err
 	}
-	texts := [][2]string{{SpecFile, spec}, {HostsFile, p.hostsText()}}
+	texts := [][2]string{{SpecFile, spec}, {HostsFile, specfile.CommentedHosts(p.hosts())}}
 	if !p.ForDeploy() {
 		texts = append(texts, [2]string{"agent.toml", p.agentText()},
 			[2]string{"coordinator.toml", specfile.CommentedCoordinator(specfile.CoordinatorConfig{Fleet: p.Fleet, Name: p.Nodes[0].Name, Consul: p.Consul,
@@ -241,8 +258,21 @@ func (p Plan) ForDeploy() bool { return len(p.Deploy.Packages) > 0 }
 // Coordinators is the number of nodes that are suggested as coordinators, proxies and Consul servers.
 const Coordinators = 3
 
-func (p Plan) hostsText() string {
+// StoreAccess returns the settings with which the coordinators reach the backup store. The paths are relative to Dir.
+func (p Plan) StoreAccess() specfile.BackupConfig {
+	switch store, _ := fleet.ParseStore(p.Backup); store.Kind { // Check reports the error
+	case fleet.StoreS3:
+		return specfile.BackupConfig{S3CredentialsFile: SecretsDir + "/backup.s3"}
+	case fleet.StoreSSH:
+		return specfile.BackupConfig{SSHKeyFile: SecretsDir + "/backup.key", KnownHostsFile: SecretsDir + "/known_hosts"}
+	}
+	return specfile.BackupConfig{}
+}
+
+// hosts returns the content of hosts.toml.
+func (p Plan) hosts() specfile.Hosts {
 	hosts := p.Deploy
+	hosts.Backup = p.StoreAccess()
 	for i, n := range p.Nodes {
 		h := specfile.Host{Name: n.Name, Address: n.Address.String(), Roles: []string{specfile.RoleNode}}
 		if i < Coordinators {
@@ -254,7 +284,7 @@ func (p Plan) hostsText() string {
 		}
 		hosts.Hosts = append(hosts.Hosts, h)
 	}
-	return specfile.CommentedHosts(hosts)
+	return hosts
 }
 
 // agentText returns agent.toml for the first node, with a comment listing all nodes.

@@ -7,6 +7,7 @@ import (
 	"text/template"
 
 	"github.com/redfleet/redfleet/admin/speccheck"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -24,10 +25,14 @@ func (p Plan) specText() (string, error) {
 	}
 	spec := p.spec().Groups[0]
 	app := fleet.ApplicationUser()
+	store := ""
+	if p.Backup != "" {
+		store = specfile.Literal(strings.TrimSpace(p.Backup))
+	}
 	var b strings.Builder
 	err = t.Execute(&b, map[string]any{
 		"Fleet": p.Fleet, "Group": groupName, "Topology": p.Topology, "Engine": p.Engine,
-		"Nodes": tomlArray(spec.Nodes), "Shards": spec.Shards, "TLS": p.TLS,
+		"Nodes": tomlArray(spec.Nodes), "Shards": spec.Shards, "TLS": p.TLS, "Backup": store,
 		"NoGroup": p.NoGroup, "Durability": p.level(), "Cache": p.Cache, "HasUsers": p.hasUsers(), "User": app.Name,
 		"Commands": tomlArray(app.Commands), "Keys": tomlArray(app.Keys), "Channels": tomlArray(app.Channels),
 	})

@@ -189,3 +189,26 @@ func TestInitKeepsSecretsOutOfGit(t *testing.T) {
 		}
 	}
 }
+
+func TestInitTakesAStoreAndASharedAddress(t *testing.T) {
+	t.Parallel()
+	const store = "s3://backups/shop?region=eu-central-1"
+	dir := filepath.Join(t.TempDir(), "shop")
+	args := []string{"init", "--fleet", "shop", "--dir", dir, "--nodes", shopNodes, "--package", "redfleet.deb"}
+	for flag, want := range map[string]string{"--backup=backups": "--backup: the store is neither", "--shared-name=a b": "not a valid host name",
+		"--virtual-address=10.0.0.12": "is the address of host n2", "--backup=s3://key:secret@backups": "contains credentials"} {
+		redfleet(t, append(args, flag)...).want(t, exitOther, "", want)
+		if _, err := os.Stat(dir); err == nil {
+			t.Fatalf("%s: the directory was created anyway", flag)
+		}
+	}
+	redfleet(t, append(args, "--backup", store, "--virtual-address", "10.0.0.10", "--shared-name", "redis.example.com")...).
+		want(t, exitGood, "access keys into "+filepath.Join(dir, "secrets/backup.s3"), "")
+	hosts := errtest.Value(specfile.ReadHosts(filepath.Join(dir, "hosts.toml")))
+	spec, _, err := specfile.ReadSpec(filepath.Join(dir, "fleet.toml"))
+	errtest.Must(t, err)
+	if backup := spec.Groups[0].Backup; backup.To != store || backup.Interval() == 0 || hosts.Proxy.VirtualAddress != "10.0.0.10" ||
+		hosts.Proxy.Hostname != "redis.example.com" || hosts.Backup.S3CredentialsFile != filepath.Join(dir, "secrets/backup.s3") {
+		t.Errorf("got %+v and %+v", backup, hosts)
+	}
+}

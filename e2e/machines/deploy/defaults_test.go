@@ -136,7 +136,7 @@ func deployAsInReadme(t *testing.T, flags string) *site {
 	t.Helper()
 	readme, err := os.ReadFile("../../../README.md")
 	errtest.Must(t, err)
-	commands := string(regexp.MustCompile(`bin/redfleet init .*\n *bin/redfleet deploy shop\n`).Find(readme))
+	commands := string(regexp.MustCompile(`bin/redfleet init (.*\\\n)?.*\n *bin/redfleet deploy shop\n`).Find(readme))
 	const exampleNodes = "--nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13"
 	if !strings.Contains(commands, exampleNodes) {
 		t.Fatalf("the README has no init with %s that is followed by deploy", exampleNodes)
@@ -145,6 +145,7 @@ func deployAsInReadme(t *testing.T, flags string) *site {
 		o.BlockDisks = map[string]int64{"/var/lib/redfleet": 1 << 30, "/var/lib/private/consul": 256 << 20}
 	}})
 	s.must(`ln -s /usr/bin bin; printf 'User admin\nStrictHostKeyChecking accept-new\n' >.ssh/config`)
+	commands = strings.Replace(commands, " --virtual-address 10.0.0.10", "", 1) // the clients use each host's proxy
 	t.Log(s.must(strings.Replace(commands, exampleNodes, nodesFlag(s.hosts)+" "+ownConsul+flags, 1)))
 	return s
 }

@@ -30,7 +30,7 @@ Host 198.51.100.*
 END`, s.laptop.Address))
 	empty := s.snapshot(s.hosts)
 	s.checkRefusals()
-	if plan := s.deploy("--dry-run"); !plan.Changed || len(plan.Hosts[0].Changes) != 3 || s.must("ls shop") != "fleet.key\nfleet.toml\nhosts.toml\n" {
+	if plan := s.deploy("--dry-run"); !plan.Changed || len(plan.Hosts[0].Changes) != 3 || s.must("ls shop") != "fleet.key\nfleet.toml\nhosts.toml\nsecrets\n" {
 		t.Errorf("the dry run plans %+v, and leaves these files:\n%s", plan, s.must("ls shop"))
 	}
 	s.must(`export TMPDIR="/tmp/100% mine"; mkdir "$TMPDIR"; redfleet deploy shop --dry-run`)
@@ -98,6 +98,7 @@ func TestDeployTimes(t *testing.T) {
 		t.Run(fmt.Sprintf("%s-%d", c.suite, c.hosts), func(t *testing.T) {
 			s := newSite(t, c.hosts, machinetest.Options{Suite: c.suite})
 			typed := strings.Replace(commands, "--nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13", nodesFlag(s.hosts)+" "+ownConsul, 1)
+			typed = strings.Replace(typed, " --virtual-address 10.0.0.10", "", 1) // these hosts cannot install keepalived
 			s.must("echo 'StrictHostKeyChecking accept-new' >.ssh/config")
 			began := time.Now()
 			s.must(typed)

@@ -19,4 +19,13 @@
 // plaintext counts the secrets in a capture of the network's traffic while the clients connect and write, the group
 // fails over, and the operator signs in to the web UI. It searches for the passwords, the tokens, the fleet key and
 // Consul's keys, a key name and its value. It must be 0. A second test deploys with --tls=false, and must find them.
+//
+// The second scenario runs init with a virtual address and an SFTP store, enables the examples of a queue, a session
+// store, a cache and a webhook in the directory, and runs deploy. A go-redis client with default options then writes to
+// each group at the address that deploy printed, while each host is shut down and booted in turn. It prints:
+//
+//	directory commands=2 groups=3 lost=0
+//
+// commands counts the redfleet commands up to the running fleet, and lost the acknowledged writes that are missing. The
+// test also checks the backups, the webhook, a manual edit, a restored group and pull.
 package deploy

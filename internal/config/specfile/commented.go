@@ -123,7 +123,7 @@ func commented(v reflect.Value, notes []keyNote) string {
 			name = key
 			if t != table {
 				table = t
-				if t == "backup" && fieldAt(v, t).IsZero() { // the table is optional
+				if (t == BackupTable || t == ProxyTable) && fieldAt(v, t).IsZero() { // the table is optional
 					b.WriteString("\n# [" + t + "]")
 				} else {
 					fmt.Fprintf(&b, "\n[%s]", t)

@@ -101,17 +101,21 @@ func (c CoordinatorConfig) problems() checks {
 	}
 	ch.logging(c.LogLevel, c.LogFormat)
 	ch.receivers("notify", c.Notify)
-	if c.Backup.S3Role && c.Backup.S3CredentialsFile != "" {
+	ch.backup(c.Backup)
+	return ch
+}
+
+func (ch *checks) backup(c BackupConfig) {
+	if c.S3Role && c.S3CredentialsFile != "" {
 		ch.addf("backup.s3_role", "s3_credentials_file is also set; remove one of them")
 	}
 	// The files need not exist: an unusable store must not keep a coordinator from starting.
-	for _, f := range [][2]string{{"s3_credentials_file", c.Backup.S3CredentialsFile}, {"ssh_key_file", c.Backup.SSHKeyFile},
-		{"known_hosts_file", c.Backup.KnownHostsFile}, {"spool_dir", c.Backup.SpoolDir}} {
+	for _, f := range [][2]string{{"s3_credentials_file", c.S3CredentialsFile}, {"ssh_key_file", c.SSHKeyFile},
+		{"known_hosts_file", c.KnownHostsFile}, {"spool_dir", c.SpoolDir}} {
 		if f[1] != "" {
 			ch.absolute("backup."+f[0], f[1])
 		}
 	}
-	return ch
 }
 
 // Off is the address that disables a listener.

@@ -43,8 +43,20 @@ type Hosts struct {
 	SSH HostsSSH `toml:"ssh,omitempty"`
 	// Consul selects a new or an existing Consul.
 	Consul HostsConsul `toml:"consul,omitempty"`
+	// Backup gives every coordinator access to the backup stores, with the [keys of coordinator.toml](settings.md#backup).
+	// Default: unchanged.
+	Backup BackupConfig `toml:"backup,omitempty"`
+	// Notify lists the [receivers](settings.md#notify) of every coordinator. A receiver that deploy has added is removed
+	// once it is missing from the list, which can be `[]`. Default: unchanged.
+	Notify []Receiver `toml:"notify,omitempty"`
+	// Proxy sets [keys of proxy.toml](settings.md#proxytoml) for every proxy, except those that differ between hosts.
+	// `virtual_address` also sets up keepalived, and `hostname` is a name that the proxies share. Default: unchanged.
+	Proxy ProxyConfig `toml:"proxy,omitempty"`
 	// Hosts has one table for each host. Required.
 	Hosts []Host `toml:"host"`
+
+	// cleared lists the keys in Backup and Proxy that the file sets to their zero value.
+	cleared []string
 }
 
 // HostsSSH is the [ssh] table of Hosts.
@@ -98,8 +110,7 @@ type Host struct {
 	DataDir string `toml:"data_dir,omitempty"`
 	// Replaces is the name of a dead host whose place this one takes.
 	Replaces string `toml:"replaces,omitempty"`
-	// JoinFlags lists additional [flags of `join`](cli.md#redfleet-join), such as `["--virtual-address", "10.0.0.10",
-	// "--install-keepalived"]`.
+	// JoinFlags lists additional [flags of `join`](cli.md#redfleet-join), such as `["--local"]`.
 	JoinFlags []string `toml:"join_flags,omitempty"`
 }
 
@@ -131,10 +142,7 @@ func ReadHosts(path string) (h Hosts, _ error) {
 		files = append(files, &h.Packages[i])
 	}
 	for _, file := range files {
-		*file = textfile.Path(*file)
-		if *file != "" && !filepath.IsAbs(*file) {
-			*file = filepath.Join(dir, *file)
-		}
+		*file = resolvePath(dir, *file)
 	}
 	var ch checks
 	ch.file("ssh.key_file", h.SSH.KeyFile)
@@ -149,6 +157,7 @@ func ReadHosts(path string) (h Hosts, _ error) {
 			ch.addf(element("host", i)+".replaces", "%s is still listed; remove its [[host]] table, or remove this line to reuse the name", old)
 		}
 	}
+	ch.readSettings(&h, f, dir)
 	if len(h.With(RoleCoordinator)) == 0 {
 		ch.addf("host", "no host has the role %q; give it to two or three nodes", RoleCoordinator)
 	}
@@ -234,7 +243,21 @@ func CommentedHosts(h Hosts) string {
 			{"consul.cert_file", "", `"consul-client.pem"`},
 			{"consul.key_file", "", `"consul-client.key"`},
 			{"consul.server_name", "", `"localhost"`},
+			{"proxy.virtual_address", "One address for applications that survives a host: an unused IP address in the hosts' network,\n" +
+				"which keepalived moves, or a name that resolves to all proxies or to your load balancer.\n" +
+				"Other keys of proxy.toml can follow.", `"10.0.0.10"`},
+			{"proxy.hostname", "", `"redis.example.com"`},
+			{"backup.s3_credentials_file", "How the coordinators reach the backup stores that fleet.toml names. Git ignores secrets/,\n" +
+				"and its files need mode 0600.", `"secrets/backup.s3"`},
+			{"backup.ssh_key_file", "", `"secrets/backup.key"`},
+			{"backup.known_hosts_file", "", `"secrets/known_hosts"`},
 		}) + `
+# A table for each webhook or command that is notified of events.
+# [[notify]]
+# name = "chat"
+# url_file = "secrets/notify.chat.url"
+# min_severity = "notice"
+
 # A host can also have ssh = "admin@n1.example.com:22", if SSH does not use its address,
 # and replaces = "NAME", to take the place of a dead host. A node or a proxy can have zone = "a",
 # and a node labels = { rack = "12" } and data_dir = "/srv/redis".`

@@ -56,3 +56,30 @@ func TestHostsProblems(t *testing.T) {
 		}
 	}
 }
+
+func TestHostsSettingsProblems(t *testing.T) {
+	for settings, want := range map[string]string{
+		"[proxy]\naddress = '10.0.0.1'":                       "proxy.address: this differs between hosts",
+		"[proxy]\nlocal = false":                              "join_flags",
+		"[proxy.group.main]\ntls = 'both'":                    "plaintext_groups",
+		"[proxy]\nmax_clients = -1":                           "proxy.max_clients: -1 is out of range",
+		"[proxy]\nvirtual_address = '10.0.0.12'":              "is the address of host n2",
+		"[proxy]\nvirtual_address = '10.0.0.10/24'":           "without a prefix length",
+		"[backup]\ns3_role = true\ns3_credentials_file = 'a'": "backup.s3_role: s3_credentials_file is also set",
+		"[[notify]]\nname = 'chat'":                           "notify[0].url: missing",
+		"virtual_address = '10.0.0.10'":                       "belongs in [proxy]",
+	} {
+		if _, _, err := readHostsText(t, CommentedHosts(exampleHosts())+settings); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("with %s: got %v, want %q", settings, err, want)
+		}
+	}
+}
+
+func TestWithTableKeepsTheRest(t *testing.T) {
+	const before = "proxy.wait = '3s'\r\nsecure = true\r\n# why\r\n[proxy.group.a]\r\nport = 7000\r\n" +
+		"[[notify]]\r\nname = 'a'\r\ncommand = [\r\n  '/bin/x',\r\n]\r\n"
+	got := WithTable(WithTable(before, NotifyTable, nil), ProxyTable, Settings{"proxy.max_clients": "5", "backup.s3_role": "true"})
+	if want := "secure = true\r\n# why\n\n[proxy]\nmax_clients = 5\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -43,14 +43,17 @@ func newDeploy(app *cmdutil.App) *cobra.Command {
 all hosts before it changes any. It then installs redfleet and the engine, sets up Consul with ACLs, TLS and gossip
 encryption, joins the hosts, applies DIR/fleet.toml, and waits until the fleet is verified.
 
+It also gives the daemons the settings in [backup], [[notify]] and [proxy] of hosts.toml, with the secret files that
+these name, and restarts a coordinator or reloads a proxy if needed. A setting that the file omits stays as it is.
+
 Run it again after any change to these files. It adds hosts, replaces dead ones, upgrades redfleet one host at a time,
 and takes over hosts that were joined manually. If nothing differs, it restarts nothing. If it was interrupted, it
 continues.
 
 It runs ssh, so your OpenSSH configuration applies. A user other than root needs sudo, and is asked for its password.
 
-It stops if the files would undo changes that were made from elsewhere since this copy of DIR was last deployed.
-redfleet pull updates the copy, or rebuilds a lost one.
+It stops if the files would undo changes that were made from elsewhere since this copy of DIR was last deployed, or
+overwrite a manual edit of those settings on a host. redfleet pull updates the copy, or rebuilds a lost one.
 
 Exit codes: 0 verified · 1 refused or failed · 2 not confirmed · 3 a check failed · 4 the health gate stopped an
 upgrade · 6 cannot reach a host or Consul.`,
@@ -67,6 +70,9 @@ func newPull(app *cmdutil.App) *cobra.Command {
 		Short: "Rebuild or update a fleet directory from its hosts",
 		Long: `Writes the deployed hosts.toml and fleet.toml, the fleet key and Consul's credentials into DIR. It needs only root on the
 hosts, and restarts nothing. Files that differ are kept under another name.
+
+Manual edits of the backup settings, the receivers and the proxies' options on the hosts are added to hosts.toml, and
+their secrets to DIR/secrets.
 
 If DIR has no hosts.toml, give the SSH destination of a coordinator's host as HOST.
 

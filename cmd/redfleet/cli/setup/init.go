@@ -54,6 +54,10 @@ With --package, that is all that redfleet deploy needs. On three or more nodes, 
 durability, unless it is a cluster or a --cache. deploy sets up a new Consul, unless --consul gives the address of an
 existing one on each host. If the hosts already run Redis, add --no-group, and run redfleet adopt after deploy.
 
+Applications need an address that survives the loss of a host: pass --virtual-address, or --shared-name if the network
+has no virtual addresses. With --backup, the first group is backed up daily, and init prints where to put the store's
+credentials. All three can be added to the directory later.
+
 Without --package, it also writes the files for joining the nodes manually: agent.toml, coordinator.toml, and
 least-privilege Consul ACL policies for each agent, the coordinators, operators, viewers and redfleet recover. With
 --consul and a token that may write ACLs and read all nodes, it creates the policies and a token for each in Consul, and
@@ -66,7 +70,8 @@ Existing files, policies and tokens are never changed. Running init again create
 The exception is .gitignore, which gets any missing patterns for the secrets.
 
 Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
-		Example: `  redfleet init --fleet shop --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13 --package 'dist/redfleet_*.deb'
+		Example: `  redfleet init --fleet shop --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13 --package 'dist/redfleet_*.deb' \
+    --virtual-address 10.0.0.10 --backup s3://backups/redfleet
   redfleet init --fleet shop --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13 --consul 127.0.0.1:8500 --token-file management.token`,
 		Args: cmdutil.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -109,6 +114,10 @@ Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
 	f.StringArrayVar(&plan.Deploy.Packages, "package", nil, ".deb or .rpm `FILE` for redfleet deploy to install, or a quoted pattern; repeatable")
 	f.StringVar(&plan.Deploy.Consul.Binary, "consul-binary", "", "Consul binary `FILE` for redfleet deploy to install (default: HashiCorp's package)")
 	f.StringVar(&plan.Deploy.SSH.User, "ssh-user", "", "`USER` that redfleet deploy logs in as (default: from your OpenSSH configuration)")
+	f.StringVar(&plan.Deploy.Proxy.VirtualAddress, "virtual-address", "",
+		"unused `ADDRESS` in the hosts' network that keepalived keeps on a working proxy (virtual IP)")
+	f.StringVar(&plan.Deploy.Proxy.Hostname, "shared-name", "", "DNS `NAME` that resolves to all proxies, or to a load balancer in front of them")
+	f.StringVar(&plan.Backup, "backup", "", "`STORE` for daily backups: s3://bucket/prefix, ssh://user@host/directory or a shared /directory")
 	f.BoolVar(&plan.TLS, "tls", true, "require TLS for the first group, the proxies and the web UI; --tls=false asks for plaintext")
 	f.BoolVar(&plan.Cache, "cache", false, "make the first group a cache: it evicts keys when it is full, and has durability fast")
 	f.BoolVar(&plan.NoGroup, "no-group", false, "write a spec without groups, for hosts whose Redis you will adopt")

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/admin/deploy"
+	"github.com/redfleet/redfleet/admin/setup"
 	"github.com/redfleet/redfleet/internal/escape"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
@@ -44,8 +45,19 @@ func Deployment(w io.Writer, r deploy.Result) error {
 	if r.Verified {
 		connecting(&b, r)
 	}
+	if len(r.WithoutBackups) > 0 {
+		fmt.Fprintf(&b, "\nNo backups are scheduled for %s.\nSet to and every under [group.backup] in %s, and deploy again.\n",
+			groupList(r.WithoutBackups), filepath.Join(r.Dir, setup.SpecFile))
+	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+func groupList(names []string) string {
+	if len(names) == 1 {
+		return "group " + names[0]
+	}
+	return "the groups " + text.List(names)
 }
 
 // Pull writes the result of `redfleet pull`.
@@ -72,6 +84,9 @@ func connecting(b *strings.Builder, r deploy.Result) {
 	}
 	for _, g := range r.Groups {
 		fmt.Fprintf(b, "\nConnect to group %s:\n", g.Name)
+		if g.Address != nil {
+			line("address", []fleet.Addr{*g.Address}, "")
+		}
 		line("proxies", g.Proxies, "")
 		if line("sentinels", g.Sentinels, ", master name "+g.MasterName); len(g.Sentinels) == 0 {
 			line("servers", g.Servers, "")
@@ -85,6 +100,11 @@ func connecting(b *strings.Builder, r deploy.Result) {
 		if g.Synchronous {
 			fmt.Fprintf(b, "  %s\n", fleetstatus.SynchronousScope)
 		}
+	}
+	if slices.ContainsFunc(r.Groups, func(g deploy.GroupResult) bool { return g.Address == nil && len(g.Proxies) > 0 }) {
+		fmt.Fprintf(b, "\nA proxy's address stops working while its host is down. Give applications all the proxies, or one address\n"+
+			"that survives a host: set virtual_address or a shared hostname under [proxy] in %s, and deploy again.\n",
+			filepath.Join(r.Dir, setup.HostsFile))
 	}
 	if len(r.WebUI) > 0 {
 		fmt.Fprintf(b, "\nOpen the web UI:\n  %s\n", strings.Join(r.WebUI, " "))

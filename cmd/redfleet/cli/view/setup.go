@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"net"
 	"net/url"
 	"path/filepath"
 	"strings"
@@ -95,6 +96,7 @@ func AfterInit(w io.Writer, n Next) error {
 	var b strings.Builder
 	plan := n.Plan
 	fmt.Fprintf(&b, "\nKeep a copy of %s in a safe place: the fleet's passwords cannot be decrypted without it.\n", plan.KeyFile())
+	b.WriteString(storeAdvice(plan))
 	hosts := filepath.Join(plan.Dir, setup.HostsFile)
 	allow := ""
 	if n.AllowOpenConsul {
@@ -132,6 +134,26 @@ func AfterInit(w io.Writer, n Next) error {
 		escape.Shell(filepath.Join(plan.Dir, "fleet.toml")), escape.Shell(plan.KeyFile()), access+allow, plan.Fleet, access)
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// storeAdvice returns how to give the coordinators access to the plan's backup store, if it has one.
+func storeAdvice(plan setup.Plan) string {
+	store, _ := fleet.ParseStore(plan.Backup) // it has been checked
+	access := plan.StoreAccess()
+	path := func(name string) string { return escape.Shell(filepath.Join(plan.Dir, name)) }
+	switch store.Kind {
+	case fleet.StoreS3:
+		return fmt.Sprintf("\nPut the backup store's access keys into %s, with mode 0600:\n\n"+
+			"  [default]\n  aws_access_key_id = …\n  aws_secret_access_key = …\n", path(access.S3CredentialsFile))
+	case fleet.StoreSSH:
+		host, port, _ := net.SplitHostPort(store.Host)
+		return fmt.Sprintf("\nGive the coordinators a login to the backup store:\n\n  ssh-keygen -q -t ed25519 -N '' -f %s\n"+
+			"  ssh-copy-id -i %[1]s -p %[2]s %[3]s\n  ssh-keyscan -p %[2]s %[4]s >%[5]s\n",
+			path(access.SSHKeyFile), port, escape.Shell(store.User+"@"+host), escape.Shell(host), path(access.KnownHostsFile))
+	case fleet.StoreDirectory:
+		return fmt.Sprintf("\nMount %s on all coordinators' hosts. It must be writable for a group other than root.\n", escape.Shell(store.Path))
+	}
+	return ""
 }
 
 // files returns the files to copy to node i.
