@@ -95,9 +95,9 @@ func TestDeployLeadsToAdopt(t *testing.T) {
 		t.Errorf("deploy changed the spec from\n%s\nto\n%s", stored, now)
 	}
 
-	s.must(`printf '[[group]]\nname = "other"\nnodes = ["n1", "n2", "n3"]\nport = 6400\nsentinel.port = 26400\n' >>shop/fleet.toml`)
+	s.must(`printf '[[group]]\nname = "other"\nnodes = ["n1", "n2", "n3"]\ntls = "off"\n' >>shop/fleet.toml`)
 	s.refused("redfleet deploy shop", admin.ExitFailed, `group other needs tls = "on"`)
-	s.must(`echo 'tls = "on"' >>shop/fleet.toml`)
+	s.must(`sed -i '/^tls = "off"/d' shop/fleet.toml`)
 	if groups := s.deploy("").Groups; len(groups) != 2 {
 		t.Errorf("a new group alongside the unlisted one: %+v", groups)
 	}

@@ -1,10 +1,10 @@
 // Package deploy tests `redfleet deploy` and `redfleet uninstall` on machines that have only sshd. The commands run on
 // a further machine, which stands for the operator's laptop.
 //
-// "make test-defaults" deploys three hosts with the README's two commands, and edits no file. A go-redis client with
-// default options writes through each proxy while the master crashes, its node loses power, all nodes lose power, its
-// node is partitioned, and it is stopped with SIGSTOP. The test then adds a fast group, and partitions its master for a
-// minute together with a direct client. It prints:
+// "make test-defaults" deploys three hosts with the README's two commands, but no virtual address, and edits no file.
+// A go-redis client with default options writes through each proxy while the master crashes, its node loses power, all
+// nodes lose power, its node is partitioned, and it is stopped with SIGSTOP. The test then adds a fast group, and
+// partitions its master for a minute together with a direct client. It prints:
 //
 //	defaults events=6 lost=0 direct_lost_s=… hung_s=… plaintext=0
 //
