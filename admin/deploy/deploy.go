@@ -32,7 +32,7 @@ type Request struct {
 	DryRun    bool          `flag:"dry-run" help:"check the hosts and show the changes without making them"`
 	Yes       bool          `flag:"yes" help:"skip the confirmation prompts for replacing hosts, removing roles and risky changes of the spec"`
 	SkipGate  bool          `flag:"skip-health-gate" help:"upgrade redfleet even if the fleet is not healthy"`
-	Revert    bool          `flag:"revert-changes" help:"deploy even if that undoes manual edits, or changes that this copy of the directory has not seen"`
+	Revert    bool          `flag:"revert-changes" help:"deploy even if that undoes manual edits, or changes that this copy has not seen"`
 	Rotate    bool          `flag:"rotate-secrets" help:"also replace the keys, tokens and passwords that a removed host may know"`
 	FixKernel bool          `flag:"fix-kernel" help:"apply the kernel settings that preflight recommends, and persist them"`
 	Timeout   time.Duration `flag:"timeout" default:"15m" help:"maximum time to wait for a replacement, and for the spec to be verified"`

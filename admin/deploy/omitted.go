@@ -50,7 +50,9 @@ func implicitLimit(state fleet.State, stored fleet.GroupSpec) (limit int64, impl
 }
 
 // completed is adjusted with the ports that text omits, and notes on the chosen ones.
-func (s *session) completed(parsed fleet.Spec, text []byte, state fleet.State, history []revisions.Revision) (fleet.Spec, []string, error) {
+func (s *session) completed(
+	parsed fleet.Spec, text []byte, state fleet.State, history []revisions.Revision,
+) (fleet.Spec, []string, error) {
 	ports := spec.PortsOf(state, history, s.startsProxies())
 	return spec.WithPorts(s.path(setup.SpecFile), text, s.adjusted(parsed, text, state), ports)
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/redfleet/redfleet/admin/join"
 	"github.com/redfleet/redfleet/admin/setup"
@@ -25,6 +26,9 @@ func (p *puller) pullSettings() error {
 	var next specfile.Settings
 	p.settings, next = p.settingsOnHosts(own)
 	for key, value := range p.settings {
+		if strings.HasSuffix(key, ".url") && own[key] == "" { // it may be a secret, and hosts.toml may be in Git
+			key, value = key+"_file", p.settings.Path(key)+"\n"
+		}
 		next[key] = value
 		if specfile.NamesFile(key) {
 			path, err := p.saveSettingFile(key, value, own.Path(key))
@@ -142,7 +146,8 @@ func (p *puller) withEditedValues(content string) string {
 	for _, h := range p.all {
 		_, actual := p.trackedSettings(h.Host, h.facts)
 		table := fmt.Sprintf("host[%d].", p.indexOf(h))
-		for key, path := range map[string]string{clientCertsKey: clientCertsKey, zoneKey: table + zoneKey, labelsKey: table + labelsKey} {
+		paths := map[string]string{clientCertsKey: clientCertsKey, zoneKey: table + zoneKey, labelsKey: table + labelsKey}
+		for key, path := range paths {
 			if value, tracked := actual[key]; tracked && isEdited(key, value, h.facts.deployedDigests()) {
 				content = specfile.WithValue(content, path, value)
 			}

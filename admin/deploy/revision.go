@@ -133,7 +133,8 @@ func (r record) reverted(seen int, values map[string]string) (lines []string) {
 		if isHidden(c.Key) {
 			what = specfile.UnitOf(c.Key) + " would be as before"
 		}
-		line := fmt.Sprintf("%s: %s, which undoes a change by %s at %s", setup.HostsFile, what, c.By, c.At.UTC().Format(time.DateTime+" MST"))
+		line := fmt.Sprintf("%s: %s, which undoes a change by %s at %s", setup.HostsFile, what, c.By,
+			c.At.UTC().Format(time.DateTime+" MST"))
 		if !slices.Contains(lines, line) {
 			lines = append(lines, line)
 		}

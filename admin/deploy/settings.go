@@ -62,8 +62,11 @@ func isHidden(key string) bool {
 // fileName returns the name of the file for a key, in /etc/redfleet and by default in the directory's secrets. The units
 // and host.sh know these names.
 func fileName(key string) string {
-	if name, fixed := map[string]string{"backup.s3_credentials_file": "backup.s3", "backup.ssh_key_file": "backup.key",
-		"backup.known_hosts_file": "known_hosts", "proxy.tls_cert_file": "proxy.tls.crt", "proxy.tls_key_file": "proxy.tls.key"}[key]; fixed {
+	fixed := map[string]string{
+		"backup.s3_credentials_file": "backup.s3", "backup.ssh_key_file": "backup.key", "backup.known_hosts_file": "known_hosts",
+		"proxy.tls_cert_file": "proxy.tls.crt", "proxy.tls_key_file": "proxy.tls.key",
+	}
+	if name := fixed[key]; name != "" {
 		return name
 	}
 	return strings.TrimSuffix(strings.Replace(key, "proxy.group.", "proxy.", 1), "_file")
@@ -107,15 +110,15 @@ func (d *directory) readSettingFile(key, path string) (string, error) {
 	}
 	name, inside := relativeTo(d.Dir, path)
 	if !exists(path) && (!inside || filepath.Dir(name) != setup.SecretsDir) { // the secret itself may be in its place
-		return "", fmt.Errorf("no file has this path; put the secret into a file such as %q, or fetch a deployed one with: redfleet pull %s",
-			setup.SecretsDir+"/"+fileName(key), escape.Shell(d.Dir))
+		return "", fmt.Errorf("no file has this path; put the secret into a file such as %q, or fetch a deployed one "+
+			"with: redfleet pull %s", setup.SecretsDir+"/"+fileName(key), escape.Shell(d.Dir))
 	}
 	raw, err := read(path)
 	content := normalized(raw)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return "", fmt.Errorf("%s does not exist; create it with mode 0600 or, if it has been deployed, fetch it with: redfleet pull %s",
-			d.path(name), escape.Shell(d.Dir))
+		return "", fmt.Errorf("%s does not exist; create it with mode 0600 or, if it has been deployed, fetch it "+
+			"with: redfleet pull %s", d.path(name), escape.Shell(d.Dir))
 	case err != nil:
 		return "", err
 	case content == "\n":

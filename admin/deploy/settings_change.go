@@ -119,7 +119,8 @@ func (d *directory) closedDirectories(h specfile.Host, f facts) (closed []string
 	for _, g := range d.spec.Groups {
 		places = append(places, g.Backup.To)
 	}
-	writable := strings.NewReplacer(`"`, "", " -/", " /").Replace(" /var/cache/redfleet-coordinator " + f.writable + " ")
+	writable := " /var/cache/redfleet-coordinator " + strings.ReplaceAll(f.writable, `"`, "") + " "
+	writable = strings.ReplaceAll(writable, " -/", " /")
 	for _, place := range places {
 		store, _ := fleet.ParseStore(place) // both files have been validated
 		if store.Kind != fleet.StoreDirectory || slices.Contains(closed, store.Path) {

@@ -282,6 +282,17 @@ func TestPullTakesOverSettingsThatWereMadeManually(t *testing.T) {
 	m.wantChanges("", "")
 }
 
+func TestPullKeepsAWebhookURLOutOfHostsToml(t *testing.T) {
+	t.Parallel()
+	m := newModel(t, "")
+	m.editHost(0, coordinatorFile, "# [[notify]]", "[[notify]]\nname = 'ops'\nurl = '"+hookURL+"'")
+	m.pull()
+	if hosts := m.read(setup.HostsFile); strings.Contains(hosts, hookURL) || m.read("secrets/notify.ops.url") != hookURL+"\n" {
+		t.Errorf("got\n%s", hosts)
+	}
+	m.wantChanges("set notify.ops, restart the coordinator", "set notify.ops, restart the coordinator")
+}
+
 func TestPullRestoresTheSecretsOfACheckout(t *testing.T) {
 	t.Parallel()
 	m := newModel(t, allSettings)

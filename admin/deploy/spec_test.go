@@ -32,7 +32,7 @@ func store(s *admintest.Site, command, groups string) {
 	errtest.Must(s.T, e.Put(s.T.Context(), fleet.SpecRecord{Format: fleet.Format, Spec: spec}))
 	for _, g := range spec.Groups {
 		s.Put(s.Keys.Group(g.Name), fleet.Group{Format: fleet.Format, ID: g.Name, Name: g.Name, Topology: g.Topology,
-			Phase: fleet.PhaseServing})
+			Phase: fleet.PhaseServing, TLS: g.InitialTLSMode()})
 	}
 }
 
@@ -41,7 +41,7 @@ func runWith(s *admintest.Site, groups string, edits ...func(*run)) *run {
 	t := s.T
 	t.Helper()
 	r := &run{session: &session{directory: newDirectory(t.TempDir()), entry: &host{consul: s.Consul}, ui: &admintest.Recorder{}},
-		formed: true, request: Request{Timeout: time.Minute}}
+		formed: true, request: Request{Yes: true, Timeout: time.Minute}}
 	r.Fleet, r.hosts.Consul.Address = "shop", "127.0.0.1:8500"
 	for i := range 4 {
 		h := specfile.Host{Name: fmt.Sprint("n", i+1), Roles: []string{specfile.RoleNode}}

@@ -58,7 +58,8 @@ func TestTheSpecIsShortAndShowsThreeKindsOfGroups(t *testing.T) {
 	}
 	var got []string
 	for _, g := range spec.Groups {
-		got = append(got, fmt.Sprintf("%s %s %s %s users=%d backup=%t", g.Name, g.Engine, g.TLS, g.Durability, len(g.Users), g.Backup.To != ""))
+		got = append(got, fmt.Sprintf("%s %s %s %s users=%d backup=%t",
+			g.Name, g.Engine, g.TLS, g.Durability, len(g.Users), g.Backup.To != ""))
 	}
 	want := []string{"main valkey on synchronous users=1 backup=false", "jobs valkey on synchronous users=1 backup=true",
 		"sessions valkey on synchronous users=1 backup=true", "cache valkey on fast users=1 backup=false"}

@@ -195,7 +195,8 @@ func TestInitTakesAStoreAndASharedAddress(t *testing.T) {
 	const store = "s3://backups/shop?region=eu-central-1"
 	dir := filepath.Join(t.TempDir(), "shop")
 	args := []string{"init", "--fleet", "shop", "--dir", dir, "--nodes", shopNodes, "--package", "redfleet.deb"}
-	for flag, want := range map[string]string{"--backup=backups": "--backup: the store is neither", "--shared-name=a b": "not a valid host name",
+	for flag, want := range map[string]string{"--backup=backups": "--backup: the store is neither",
+		"--shared-name=a b":           "not a valid host name",
 		"--virtual-address=10.0.0.12": "is the address of host n2", "--backup=s3://key:secret@backups": "contains credentials"} {
 		redfleet(t, append(args, flag)...).want(t, exitOther, "", want)
 		if _, err := os.Stat(dir); err == nil {

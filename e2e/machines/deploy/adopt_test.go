@@ -101,7 +101,7 @@ func TestDeployLeadsToAdopt(t *testing.T) {
 	if groups := s.deploy("").Groups; len(groups) != 2 {
 		t.Errorf("a new group alongside the unlisted one: %+v", groups)
 	}
-	if err := s.Connect(t, s.hosts[0], 7400, "").Ping(s.ctx).Err(); err == nil || strings.Contains(err.Error(), "NOAUTH") {
+	if err := s.Connect(t, s.hosts[0], 7389, "").Ping(s.ctx).Err(); err == nil || strings.Contains(err.Error(), "NOAUTH") {
 		t.Errorf("the proxy accepts plaintext for the other group: %v", err)
 	}
 
@@ -117,7 +117,7 @@ func TestDeployLeadsToAdopt(t *testing.T) {
 	s.deploy("")
 	errtest.Must(t, conn.Incr(s.ctx, "visits").Err())
 	waittest.For(t, time.Minute, "the proxy accepts plaintext for the other group", func() bool {
-		return strings.Contains(fmt.Sprint(s.Connect(t, s.hosts[0], 7400, "").Ping(s.ctx).Err()), "NOAUTH")
+		return strings.Contains(fmt.Sprint(s.Connect(t, s.hosts[0], 7389, "").Ping(s.ctx).Err()), "NOAUTH")
 	})
 	machinetest.SameRuns(t, agents, machinetest.Units(s.ctx, t, s.hosts, "redfleet-agent.service"))
 	machinetest.SameRuns(t, before, runs())

@@ -30,7 +30,8 @@ Host 198.51.100.*
 END`, s.laptop.Address))
 	empty := s.snapshot(s.hosts)
 	s.checkRefusals()
-	if plan := s.deploy("--dry-run"); !plan.Changed || len(plan.Hosts[0].Changes) != 3 || s.must("ls shop") != "fleet.key\nfleet.toml\nhosts.toml\nsecrets\n" {
+	if plan := s.deploy("--dry-run"); !plan.Changed || len(plan.Hosts[0].Changes) != 3 ||
+		s.must("ls shop") != "fleet.key\nfleet.toml\nhosts.toml\nsecrets\n" {
 		t.Errorf("the dry run plans %+v, and leaves these files:\n%s", plan, s.must("ls shop"))
 	}
 	s.must(`export TMPDIR="/tmp/100% mine"; mkdir "$TMPDIR"; redfleet deploy shop --dry-run`)

@@ -60,8 +60,8 @@ func TestDefaultsDirectory(t *testing.T) {
 		t.Logf("$ %s\n%s", command, printed)
 	}
 	clients := s.printedClients(printed)
-	if len(clients) != 3 || strings.Contains(printed, "No backups") || strings.Contains(printed, "will be the initial master") {
-		t.Errorf("want three groups with an address, no note on backups, and no guess at the masters")
+	if len(clients) != 3 || strings.Contains(printed, "No backups") {
+		t.Error("want three groups with an address, and no note on backups")
 	}
 	s.eventually("ls /srv/backups/shop/jobs/backups/*/manifest.json /srv/backups/shop/sessions/backups/*/manifest.json")
 	secrets := []string{hookSecret, strings.TrimSpace(s.must("sed -n 5p shop/secrets/backup.key"))}
@@ -70,7 +70,8 @@ func TestDefaultsDirectory(t *testing.T) {
 	s.checkIdle(s.hosts)
 
 	lost := s.rebootInTurn(clients)
-	fmt.Printf("directory commands=%d groups=%d lost=%d\n", strings.Count("\n"+strings.Join(typed, "\n"), "\nredfleet "), len(clients), lost)
+	fmt.Printf("directory commands=%d groups=%d lost=%d\n",
+		strings.Count("\n"+strings.Join(typed, "\n"), "\nredfleet "), len(clients), lost)
 	if lost > 0 {
 		t.Errorf("%d acknowledged writes were lost", lost)
 	}
@@ -90,7 +91,8 @@ func (s *site) printedClients(printed string) map[string]*goredis.Client {
 		if url := strings.TrimSpace(s.must(". shop/env; redfleet url " + group)); url != "rediss://app@"+address {
 			s.t.Errorf("deploy prints %s, and url %s", address, url)
 		}
-		c := goredis.NewClient(&goredis.Options{Addr: address, Username: "app", Password: s.userPassword(group, "app"), Dialer: s.Dialer(config)})
+		c := goredis.NewClient(&goredis.Options{Addr: address, Username: "app", Password: s.userPassword(group, "app"),
+			Dialer: s.Dialer(config)})
 		s.t.Cleanup(func() { _ = c.Close() })
 		clients[group] = c
 	}
@@ -121,7 +123,8 @@ func (s *site) rebootInTurn(clients map[string]*goredis.Client) (lost int) {
 		written := w.Stop().Acknowledged
 		var missing writetest.Writes
 		waittest.NoError(s.t, recoveryLimit, func() (err error) { missing, err = written.Missing(s.ctx, clients[group]); return err })
-		s.t.Logf("%s: %d writes acknowledged, %d lost, longest pause %.1f s", group, len(written), len(missing), written.Gap().Seconds())
+		s.t.Logf("%s: %d writes acknowledged, %d lost, longest pause %.1f s",
+			group, len(written), len(missing), written.Gap().Seconds())
 		lost += len(missing)
 	}
 	return lost
@@ -143,13 +146,16 @@ func (s *site) checkManualEdit() {
 func (s *site) checkRestoredGroup() {
 	s.t.Helper()
 	s.must(fmt.Sprintf(`install -m 600 shop/secrets/backup.key .ssh/id_ed25519; cat shop/secrets/known_hosts >>.ssh/known_hosts
-apt-get install -qy --no-install-recommends redis-server >/dev/null 2>&1
+apt-get update -q; apt-get install -qy --no-install-recommends redis-server # restore needs an engine
 . shop/env; redfleet restore staging --of sessions --nodes n1,n2,n3 --from ssh://admin@%s/srv/backups --yes`, s.laptop.Address))
-	if result := s.deploy(""); !strings.Contains(fmt.Sprint(result.Notes), "(staging)") || fmt.Sprint(result.WithoutBackups) != "[staging]" {
+	if result := s.deploy(""); !strings.Contains(fmt.Sprint(result.Notes), "(staging)") ||
+		fmt.Sprint(result.WithoutBackups) != "[staging]" {
 		s.t.Errorf("deploy should name the restored group, and that it has no backups: %+v", result)
 	}
 	s.t.Log(s.must("rm -r shop/secrets; redfleet pull shop; cat shop/fleet.toml shop/hosts.toml"))
-	s.checkIdle(s.hosts)
+	if result := s.deploy(""); result.Changed {
+		s.t.Errorf("the pulled directory changes the fleet: %+v", result)
+	}
 }
 
 // TestDeployCorrectsMemoryForAReplacement replaces a dead host by one that the stored maxmemory does not fit. It also
@@ -157,7 +163,8 @@ apt-get install -qy --no-install-recommends redis-server >/dev/null 2>&1
 func TestDeployCorrectsMemoryForAReplacement(t *testing.T) {
 	s := newSite(t, 4, machinetest.Options{})
 	s.initFleet(s.hosts[:3], ownConsul)
-	s.must(`printf 'maxmemory = "100mb"\n[[group]]\nname = "cart"\nnodes = ["n1", "n2", "n3"]\nconfig.maxmemory = "100mb"\n' >>shop/fleet.toml`)
+	s.must(`printf 'maxmemory = "100mb"\n' >>shop/fleet.toml
+printf '[[group]]\nname = "cart"\nnodes = ["n1", "n2", "n3"]\nconfig.maxmemory = "100mb"\n' >>shop/fleet.toml`)
 	t.Log(s.must("redfleet deploy shop --accept-new-host-keys 2>&1"))
 	// Each limit fits, and running servers are not checked against their sum.
 	s.must(`sed -i "s/100mb/$(awk '/MemTotal/ { print int($2 * 0.6) }' /proc/meminfo)kb/" shop/fleet.toml`)

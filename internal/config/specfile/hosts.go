@@ -243,12 +243,14 @@ func CommentedHosts(h Hosts) string {
 			{"consul.cert_file", "", `"consul-client.pem"`},
 			{"consul.key_file", "", `"consul-client.key"`},
 			{"consul.server_name", "", `"localhost"`},
-			{"proxy.virtual_address", "One address for applications that survives a host: an unused IP address in the hosts' network,\n" +
-				"which keepalived moves, or a name that resolves to all proxies or to your load balancer.\n" +
-				"Other keys of proxy.toml can follow.", `"10.0.0.10"`},
+			{"proxy.virtual_address",
+				"One address for applications that survives a host: an unused IP address in the hosts' network,\n" +
+					"which keepalived moves, or a name that resolves to all proxies or to your load balancer.\n" +
+					"Other keys of proxy.toml can follow.", `"10.0.0.10"`},
 			{"proxy.hostname", "", `"redis.example.com"`},
-			{"backup.s3_credentials_file", "How the coordinators reach the backup stores that fleet.toml names. Git ignores secrets/,\n" +
-				"and its files need mode 0600.", `"secrets/backup.s3"`},
+			{"backup.s3_credentials_file",
+				"How the coordinators reach the backup stores that fleet.toml names. Git ignores secrets/,\n" +
+					"and its files need mode 0600.", `"secrets/backup.s3"`},
 			{"backup.ssh_key_file", "", `"secrets/backup.key"`},
 			{"backup.known_hosts_file", "", `"secrets/known_hosts"`},
 		}) + `

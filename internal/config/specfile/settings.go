@@ -37,7 +37,7 @@ func UnitOf(key string) string {
 // NamesFile reports whether the value of a key is the path of a file.
 func NamesFile(key string) bool { return strings.HasSuffix(key, "_file") }
 
-// Path returns the value of a key that names a file.
+// Path returns the value of a key that holds a path or a URL.
 func (s Settings) Path(key string) string {
 	path, _ := strconv.Unquote(s[key]) // "" if it is not set
 	return path

@@ -43,7 +43,8 @@ func resolvePath(dir, path string) string {
 // readSettings resolves the paths in the daemons' settings of hosts.toml, and validates those settings. The files need not
 // exist, because pull fetches them.
 func (ch *checks) readSettings(h *Hosts, f *file, dir string) {
-	files := []*string{&h.Backup.S3CredentialsFile, &h.Backup.SSHKeyFile, &h.Backup.KnownHostsFile, &h.Proxy.TLSCertFile, &h.Proxy.TLSKeyFile}
+	files := []*string{&h.Backup.S3CredentialsFile, &h.Backup.SSHKeyFile, &h.Backup.KnownHostsFile,
+		&h.Proxy.TLSCertFile, &h.Proxy.TLSKeyFile}
 	for i := range h.Notify {
 		files = append(files, &h.Notify[i].URLFile, &h.Notify[i].AuthorizationFile, &h.Notify[i].SecretFile)
 	}

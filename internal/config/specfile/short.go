@@ -23,11 +23,14 @@ func ShortSpecText(s fleet.Spec) ([]byte, error) {
 		s.Groups[i] = short
 	}
 	text, err := SpecText(s)
+	text = emptyCertificates.ReplaceAll(text, []byte("$1"))
 	return configTable.ReplaceAllFunc(text, func(table []byte) []byte { return singleValue.ReplaceAll(table, []byte(" = $1")) }), err
 }
 
-// configTable matches the directives of a group, and singleValue one that the encoder has written as a list of one.
 var (
+	// emptyCertificates matches a table that the encoder never omits.
+	emptyCertificates = regexp.MustCompile(`(?m)^\[group\.certificates]\n(\[|\n|\z)`)
+	// configTable matches the directives of a group, and singleValue one that the encoder has written as a list of one.
 	configTable = regexp.MustCompile(`(?m)^\[group\.config]\n(?:[^\[\n].*\n)*`)
 	singleValue = regexp.MustCompile(`(?m) = \[("[^"\n]*")]$`)
 )

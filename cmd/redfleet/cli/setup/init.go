@@ -116,8 +116,10 @@ Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
 	f.StringVar(&plan.Deploy.SSH.User, "ssh-user", "", "`USER` that redfleet deploy logs in as (default: from your OpenSSH configuration)")
 	f.StringVar(&plan.Deploy.Proxy.VirtualAddress, "virtual-address", "",
 		"unused `ADDRESS` in the hosts' network that keepalived keeps on a working proxy (virtual IP)")
-	f.StringVar(&plan.Deploy.Proxy.Hostname, "shared-name", "", "DNS `NAME` that resolves to all proxies, or to a load balancer in front of them")
-	f.StringVar(&plan.Backup, "backup", "", "`STORE` for daily backups: s3://bucket/prefix, ssh://user@host/directory or a shared /directory")
+	f.StringVar(&plan.Deploy.Proxy.Hostname, "shared-name", "",
+		"DNS `NAME` that resolves to all proxies, or to a load balancer in front of them")
+	f.StringVar(&plan.Backup, "backup", "",
+		"`STORE` for daily backups: s3://bucket/prefix, ssh://user@host/directory or a shared /directory")
 	f.BoolVar(&plan.TLS, "tls", true, "require TLS for the first group, the proxies and the web UI; --tls=false asks for plaintext")
 	f.BoolVar(&plan.Cache, "cache", false, "make the first group a cache: it evicts keys when it is full, and has durability fast")
 	f.BoolVar(&plan.NoGroup, "no-group", false, "write a spec without groups, for hosts whose Redis you will adopt")

@@ -41,13 +41,17 @@ func TestDeployEndsWithWhatIsMissing(t *testing.T) {
 		errtest.Must(t, Deployment(&b, r))
 		return b.String()
 	}
-	bare := show(deploy.Result{Groups: []deploy.GroupResult{{Name: "jobs", Proxies: proxies}}, WithoutBackups: []string{"jobs", "cart"}})
+	bare := show(deploy.Result{Groups: []deploy.GroupResult{{Name: "jobs", Proxies: proxies}},
+		WithoutBackups: []string{"jobs", "cart"}})
 	if !strings.Contains(bare, "10.0.0.11:7379 10.0.0.12:7379") || !strings.Contains(bare, advice) || !strings.HasSuffix(bare,
-		"No backups are scheduled for the groups jobs and cart.\nSet to and every under [group.backup] in shop/fleet.toml, and deploy again.\n") {
+		"No backups are scheduled for the groups jobs and cart.\n"+
+			"Set to and every under [group.backup] in shop/fleet.toml, and deploy again.\n") {
 		t.Errorf("without an address and backups:\n%s", bare)
 	}
-	complete := show(deploy.Result{Groups: []deploy.GroupResult{{Name: "jobs", Proxies: proxies, Address: &fleet.Addr{Host: "10.0.0.10", Port: 7379}}}})
-	if !strings.Contains(complete, "address    10.0.0.10:7379\n") || strings.Contains(complete, advice) || strings.Contains(complete, "No backups") {
+	complete := show(deploy.Result{Groups: []deploy.GroupResult{{Name: "jobs", Proxies: proxies,
+		Address: &fleet.Addr{Host: "10.0.0.10", Port: 7379}}}})
+	if !strings.Contains(complete, "address    10.0.0.10:7379\n") || strings.Contains(complete, advice) ||
+		strings.Contains(complete, "No backups") {
 		t.Errorf("with both:\n%s", complete)
 	}
 }

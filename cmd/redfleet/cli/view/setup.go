@@ -151,7 +151,8 @@ func storeAdvice(plan setup.Plan) string {
 			"  ssh-copy-id -i %[1]s -p %[2]s %[3]s\n  ssh-keyscan -p %[2]s %[4]s >%[5]s\n",
 			path(access.SSHKeyFile), port, escape.Shell(store.User+"@"+host), escape.Shell(host), path(access.KnownHostsFile))
 	case fleet.StoreDirectory:
-		return fmt.Sprintf("\nMount %s on all coordinators' hosts. It must be writable for a group other than root.\n", escape.Shell(store.Path))
+		return fmt.Sprintf("\nMount %s on all coordinators' hosts. It must be writable for a group other than root.\n",
+			escape.Shell(store.Path))
 	}
 	return ""
 }
