@@ -426,7 +426,8 @@ step_uninstall() { # DATA CONSUL
 	[ -z "$1" ] || rm -f "$units/redfleet-agent.service.d/10-data-dir.conf"
 	rm -f "$units"/redfleet-*.service.d/10-secrets.conf "$units/redfleet-coordinator.service.d/10-directories.conf"
 	rmdir "$units"/redfleet-*.service.d 2>/dev/null || true
-	[ -z "$1" ] || rm -rf /var/lib/redfleet /etc/redfleet /var/cache/private/redfleet-coordinator /var/cache/redfleet-coordinator
+	[ -z "$1" ] || rm -rf /var/lib/redfleet /var/lib/redfleet-maintain /etc/redfleet \
+		/var/cache/private/redfleet-coordinator /var/cache/redfleet-coordinator
 }
 
 step=$1
