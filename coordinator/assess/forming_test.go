@@ -47,7 +47,9 @@ func TestBringUp(t *testing.T) {
 			at.Edit(state, "n3", func(r *fleet.ReportRecord) { r.Report.Engines[0].Problem = "redis-server is not installed" })
 		}, fleet.GroupForming, "n3 (redis-server is not installed)"},
 		{"all in", at.Fresh(fleet.Sentinel, 3), func(fleet.State) {},
-			fleet.GroupElecting, "n1 will be the initial master"},
+			fleet.GroupElecting, "waiting for the coordinator to elect the initial master"},
+		{"the spec prefers a node", at.Fresh(fleet.Sentinel, 3), func(state fleet.State) { state.Spec.Spec.Groups[0].Prefer = "n2" },
+			fleet.GroupElecting, "n2 will be the initial master"},
 		{"two lineages", at.Fresh(fleet.Sentinel, 3), func(state fleet.State) {
 			for i, n := range []string{"n1", "n2"} {
 				data := fleet.Dataset{Present: true, ReplID: strings.Repeat(string(rune('a'+i)), 40)}

@@ -124,7 +124,7 @@ func TestWritePathAtASite(t *testing.T) {
 }
 
 func TestAStandbyIsPromisedNoMaster(t *testing.T) {
-	for standby, want := range map[bool]string{true: "the group will be created as a standby", false: "n1 will be the initial master"} {
+	for standby, want := range map[bool]string{true: "the group will be created as a standby", false: "to elect the initial master"} {
 		state := assesstest.Fresh(fleet.Sentinel, 3)
 		state.Spec.Spec.Groups[0].Site = &fleet.SiteSpec{Servers: []string{"10.1.0.1"}, Standby: standby}
 		if a := assess.Group(state, "main"); a.State != fleet.GroupElecting || !strings.Contains(a.Reason, want) {

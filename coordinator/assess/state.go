@@ -114,6 +114,9 @@ func (v *view) unformedState() (fleet.GroupState, string) {
 	if v.g.Site != nil && v.g.Site.Standby {
 		return fleet.GroupElecting, "all nodes are ready; the group will be created as a standby."
 	}
+	if !elect.IsPredictable(d) {
+		return fleet.GroupElecting, "all nodes are ready; waiting for the coordinator to elect the initial master."
+	}
 	return fleet.GroupElecting, fmt.Sprintf("all nodes are ready; %s will be the initial master: %s", d.Node, d.Reason)
 }
 

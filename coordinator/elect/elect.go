@@ -74,6 +74,12 @@ func Initial(g fleet.GroupSpec, candidates []Candidate, override string) (fleet.
 	return e.byOrder(), nil
 }
 
+// IsPredictable reports whether d holds for candidates that were not ranked. The other rules depend on preferred_master,
+// and on the elections of the other groups, which may be under way.
+func IsPredictable(d fleet.Decision) bool {
+	return !slices.Contains([]string{RulePriority, RuleZone, RuleSpread, RuleName}, d.Rule)
+}
+
 // election holds the input of the rules.
 type election struct {
 	g fleet.GroupSpec
