@@ -97,7 +97,7 @@ func (r RecoverRequest) options(ctx context.Context, target admin.Target) (recov
 		if err != nil {
 			return o, err
 		}
-		o.UnnamedLevels = specfile.OmittingDurability(text)
+		o.UnnamedLevels, o.OmittedPorts = specfile.OmittingDurability(text), specfile.OmittedPorts(text)
 		if spec.Fleet.Name != o.Fleet {
 			return o, admin.Usagef("%s is the spec of fleet %q, not of %q", r.Spec, spec.Fleet.Name, o.Fleet)
 		}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/rebuild"
+	"github.com/redfleet/redfleet/internal/config/ports"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -33,6 +34,8 @@ type Options struct {
 	Spec *fleet.Spec
 	// UnnamedLevels lists the groups whose file names no durability. They keep the level of their goals.
 	UnnamedLevels []string
+	// OmittedPorts has the ports that the file omits. The groups keep those of their goals.
+	OmittedPorts map[string]ports.Omitted
 	// Without lists permanently lost nodes.
 	Without []string
 	// Who names the operator in the event and lock.

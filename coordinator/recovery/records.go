@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/redfleet/redfleet/internal/config/ports"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
@@ -108,7 +109,12 @@ func (f *Finding) spec(o Options, state fleet.State) {
 		if state.Spec != nil {
 			existing = state.Spec.Spec
 		}
-		given = new(given.WithKeptLevels(existing, o.UnnamedLevels))
+		kept := map[string]ports.Pair{}
+		for _, g := range existing.Groups {
+			kept[g.Name] = ports.Pair{Server: g.Port, Sentinel: g.Sentinel.Port}
+		}
+		filled, _ := ports.Fill(given.WithKeptLevels(existing, o.UnnamedLevels), o.OmittedPorts, ports.Surroundings{Kept: kept})
+		given = &filled
 	}
 	if state.Spec != nil {
 		if given != nil && len(differences(*given, state.Spec.Spec)) > 0 {

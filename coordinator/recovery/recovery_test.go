@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
 
+	"github.com/redfleet/redfleet/internal/config/ports"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
 	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
@@ -238,6 +239,11 @@ func TestGivenSpec(t *testing.T) {
 		t.Errorf("refused %q, spec %+v", f.Refused, f.Spec)
 	}
 	given.Groups[0].Port = 7000
+	l.o.OmittedPorts = map[string]ports.Omitted{"main": {Server: true}}
+	if f = l.planRecovery(); len(f.Refused) > 0 || f.Spec.Spec.Groups[0].Port != 6379 {
+		t.Errorf("a port that the file omits: refused %q, spec %+v", f.Refused, f.Spec)
+	}
+	l.o.OmittedPorts = nil
 	given.Groups = append(given.Groups, fleet.GroupSpec{Name: "more", Topology: fleet.Replication, Nodes: []string{node(0)}, Port: 7001})
 	f = l.planRecovery()
 	if d := cmp.Diff([]string{

@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// lostAfter is the value that redfleet init suggests.
+// lostAfter is a value for nodes in one data center.
 const lostAfter = `lost_after = "600ms"`
 
 // site is a group on three nodes. app, if set, is an application host with a proxy.
