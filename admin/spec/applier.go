@@ -39,6 +39,8 @@ type applier struct {
 	restored string
 	// chosen has the levels of the new groups whose spec names none.
 	chosen []fleet.LevelChoice
+	// omitsTLS lists the groups for which a file names no TLS mode.
+	omitsTLS []string
 	// adjust is Source.Adjust.
 	adjust func(fleet.Spec) fleet.Spec
 	// revisions caches the result of history.
@@ -150,6 +152,7 @@ func (a *applier) plan(ctx context.Context, source string, text []byte) (p specP
 			return p, fmt.Errorf("nothing was changed: %w", err)
 		}
 	}
+	next = withKeptTLS(next, a.Records, a.omitsTLS)
 	if a.adjust != nil {
 		next = a.adjust(next)
 	}

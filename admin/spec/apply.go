@@ -78,6 +78,7 @@ func Apply(ctx context.Context, c *admin.Client, r ApplyRequest, ui admin.UI) (_
 	if specdiff.IsSaved(text) {
 		return a.applySaved(ctx, source, text, r.Given)
 	}
+	a.omitsTLS = r.omittingTLS(text)
 	return a.applySpec(ctx, source, text)
 }
 

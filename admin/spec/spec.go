@@ -59,6 +59,28 @@ func readSource(s *admin.Session, source Source) (name string, text []byte, err 
 	return source.File, text, nil
 }
 
+// omittingTLS returns the groups for which the source's text names no TLS mode. In Source.Spec, that means "off".
+func (s Source) omittingTLS(text []byte) []string {
+	if s.Spec != nil {
+		return nil
+	}
+	return specfile.OmittingTLS(text)
+}
+
+// withKeptTLS gives the named groups the TLS mode that they have, so that a missing line never exposes a group.
+func withKeptTLS(next fleet.Spec, state fleet.State, groups []string) fleet.Spec {
+	if state.Spec == nil {
+		return next
+	}
+	next.Groups = slices.Clone(next.Groups)
+	for i, g := range next.Groups {
+		if old, exists := state.Spec.Spec.Group(g.Name); exists && slices.Contains(groups, g.Name) {
+			next.Groups[i].TLS = old.TLS
+		}
+	}
+	return next
+}
+
 // PlanRequest is the request of [Plan].
 type PlanRequest struct {
 	Source
@@ -82,7 +104,7 @@ func Plan(ctx context.Context, c *admin.Client, r PlanRequest, ui admin.UI) (_ *
 		return nil, fmt.Errorf("%s is JSON and looks like a saved plan; pass a TOML spec, or run the plan with redfleet apply", source)
 	}
 	a := newApplier(s, ApplyOptions{PlanOptions: r.PlanOptions})
-	a.adjust = r.Adjust
+	a.adjust, a.omitsTLS = r.Adjust, r.omittingTLS(content)
 	p, err := a.plan(ctx, source, content)
 	if err != nil {
 		return nil, err
