@@ -35,7 +35,7 @@ type Client struct {
 	Dialer redis.Dialer
 	// StartsProxies is set if the caller starts proxies for the groups that it applies, so that none has to be running yet.
 	StartsProxies bool
-	// KeepsAdopted is set if a spec may omit adopted groups, which are then neither checked nor changed.
+	// KeepsAdopted is set if a spec may omit adopted or restored groups, which are then neither checked nor changed.
 	KeepsAdopted bool
 }
 

@@ -39,8 +39,8 @@ type GroupSpec struct {
 	Nodes []string `toml:"nodes" json:"nodes" class:"shape,size"`
 	// Place selects the nodes [by label](docs/reference/spec.md#groupplace) instead.
 	Place *Placement `toml:"place,omitempty" json:"-" class:"fixed"`
-	// Port is the server port. In a cluster, the port of the first instance on each node. Default:
-	// `6379`.
+	// Port is the server port. In a cluster, the port of the first instance on each node. Default: the port that
+	// the group has, or for a new group `6379`, or a free one if that is taken.
 	Port int `toml:"port,omitzero" json:"port" class:"fixed"`
 	// Password is the [source of the password](docs/reference/spec.md#grouppassword). A new group
 	// always has a password. Default: `{ generate = true }`.
@@ -52,7 +52,7 @@ type GroupSpec struct {
 	// Not allowed with `place` or in a cluster.
 	Prefer string `toml:"prefer,omitempty" json:"prefer,omitempty" class:"shape,initial"`
 	// TLS is the [TLS mode](docs/security/tls.md), one of `"off"`, `"both"` (plaintext and TLS) or
-	// `"on"` (TLS only). Default: `"off"`.
+	// `"on"` (TLS only). Default: the mode that the group has, or `"off"`, or with `deploy` what hosts.toml requires.
 	//
 	// "off" is stored as "".
 	TLS TLSStage `toml:"tls,omitempty" json:"tls,omitempty" class:"tls"`
@@ -169,7 +169,7 @@ type SentinelSpec struct {
 	// Nodes are the nodes that run a sentinel. A count other than 3, 5 or 7 causes a warning.
 	// Default: the first 7, 5 or 3 nodes of the group, or all if there are fewer.
 	Nodes []string `toml:"nodes,omitempty" json:"nodes,omitempty"`
-	// Port is the Sentinel port. Default: `26379`.
+	// Port is the Sentinel port. Default: the port that the group has, or `26379`, or a free one if that is taken.
 	Port int `toml:"port,omitzero" json:"port,omitempty"`
 	// MasterName is the name that clients look up. May contain letters, digits, `.`, `-` and `_`.
 	// Default: the group name.
