@@ -72,14 +72,14 @@ func TestJSONFields(t *testing.T) {
 		want map[string][]string
 	}{
 		"status": {[]string{"status"}, exitGood, map[string][]string{
-			"":       {"fleet", "groups", "leader", "requests"},
+			"":       {"alerts", "fleet", "groups", "leader", "requests"},
 			"groups": {"credentials_version", "master", "name", "quorum", "reason", "replicas", "sentinels", "state", "topology"},
 		}},
 		"verify": {[]string{"verify"}, exitCheckFailed, map[string][]string{
 			"": {"checks", "ok"}, "checks": {"age_s", "group", "name", "ok", "seen", "want"},
 		}},
 		"events": {[]string{"events"}, exitGood, map[string][]string{
-			"": {"events", "fleet"}, "events": {"at", "group", "id", "node", "what", "who", "why"},
+			"": {"events", "fleet"}, "events": {"at", "group", "id", "node", "severity", "what", "who", "why"},
 		}},
 	}
 	for name, tc := range tests {
