@@ -76,7 +76,7 @@ func TestGroupTokenReadsNothingOfOtherGroupsLong(t *testing.T) {
 
 	base, ownSpec := guardedAPI(t, acl), specFile(fleet.Spec{Fleet: spec.Fleet, Groups: spec.Groups[:1]})
 	for _, v := range rbac.Commands() {
-		args := map[string][]string{"status": {"main"}, "top": {"main"}, "slowlog": {"main"}, "clients": {"main"}, "verify": {"main"}, "events": {"main"}, "replay": {"main"}, "operations": {"--all"}, "plan": {ownSpec}}[v.Name]
+		args := map[string][]string{"status": {"main"}, "alerts": {"main"}, "top": {"main"}, "slowlog": {"main"}, "clients": {"main"}, "verify": {"main"}, "events": {"main"}, "replay": {"main"}, "operations": {"--all"}, "plan": {ownSpec}}[v.Name]
 		if !v.Reads {
 			continue
 		}

@@ -110,6 +110,7 @@ func (s *site) queuedCases(own string) []commandCase {
 	s.WriteFile("own.toml", own)
 	return []commandCase{
 		{command: "status", params: main[:1], args: 1, view: "#/group/main", sight: "[data-master]", before: fresh},
+		{command: "alerts", params: main[:1], args: 1},
 		{command: "events", params: main[:1], args: 1},
 		{command: "replay", params: main[:1], args: 1},
 		{command: "top", params: main[:1], args: 1, view: "#/group/main", sight: "[data-server]"},
