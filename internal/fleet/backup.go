@@ -130,9 +130,21 @@ type BackupStatus struct {
 	// Late is true if the newest verified backup is older than the schedule allows. If verification is disabled, any
 	// backup counts.
 	Late bool `json:"late"`
+	// State is the first of these that applies: `failing`, `late`, `none`, and then `unverified` or `verified` for the
+	// newest backup.
+	State string `json:"state"`
 	// Now is the time of the assessment, for displaying ages.
 	Now time.Time `json:"-"`
 }
+
+// Values of BackupStatus.State.
+const (
+	BackupsFailing    = "failing"
+	BackupsLate       = "late"
+	BackupsNone       = "none"
+	BackupsUnverified = "unverified"
+	BackupsVerified   = "verified"
+)
 
 // minGrace allows for taking and verifying a backup, even across a change of leader.
 const minGrace = 10 * time.Minute
@@ -159,5 +171,20 @@ func (b BackupSpec) Status(rec Group, now time.Time) *BackupStatus {
 	}
 	gap, _ := b.VerifyInterval()
 	s.Late = s.Every > 0 && rec.Phase == PhaseServing && now.Sub(from) > b.Interval()+gap+max(b.Interval()/2, minGrace)
+	s.State = s.state()
 	return s
+}
+
+func (s BackupStatus) state() string {
+	switch {
+	case s.Error != "":
+		return BackupsFailing
+	case s.Late:
+		return BackupsLate
+	case s.Last == nil:
+		return BackupsNone
+	case s.Proven == nil || s.Proven.ID != s.Last.ID:
+		return BackupsUnverified
+	}
+	return BackupsVerified
 }

@@ -131,3 +131,25 @@ func TestBackupIsLate(t *testing.T) {
 		t.Error("a group is late that has not served, or has no schedule")
 	}
 }
+
+func TestBackupState(t *testing.T) {
+	now := time.Date(2030, 1, 20, 0, 0, 0, 0, time.UTC)
+	older, newer := &BackupSummary{ID: "a", At: now.Add(-time.Hour)}, &BackupSummary{ID: "b", At: now}
+	for _, c := range []struct {
+		name  string
+		known Backups
+		want  string
+	}{
+		{"no backup", Backups{Since: now}, BackupsNone},
+		{"none was ever verified", Backups{Since: now, Last: newer}, BackupsUnverified},
+		{"only an older one was", Backups{Last: newer, Proven: older}, BackupsUnverified},
+		{"the newest was", Backups{Last: newer, Proven: newer}, BackupsVerified},
+		{"none for a week", Backups{Since: now.AddDate(0, 0, -7)}, BackupsLate},
+		{"the store fails", Backups{Last: newer, Proven: newer, Error: "no space"}, BackupsFailing},
+	} {
+		c.known.To = "/b"
+		if got := (BackupSpec{To: "/b", At: "03:00"}).Status(Group{Phase: PhaseServing, Backups: &c.known}, now); got.State != c.want {
+			t.Errorf("%s: the state is %q, want %q", c.name, got.State, c.want)
+		}
+	}
+}

@@ -140,6 +140,8 @@ type Certified struct {
 	SuppliedCA string `json:"supplied_ca,omitempty"`
 	// Clients maps each client name to the latest expiry of its unrevoked certificates.
 	Clients map[string]time.Time `json:"clients,omitempty"`
+	// Issued lists the unrevoked client certificates, without PEM. A record of 0.6.0 has only Clients.
+	Issued []ClientCertificate `json:"issued,omitempty"`
 }
 
 // CertificateReport describes the certificate that an instance presents.
@@ -166,6 +168,12 @@ type CertificateStatus struct {
 	Ends time.Time `json:"ends"`
 	// Soon is set if an operator needs to act.
 	Soon bool `json:"soon"`
+	// Expired is set once the expiry time has passed.
+	Expired bool `json:"expired,omitempty"`
+	// ID identifies a client certificate, as in `tls list`. Replaced is set if another one with the same name expires
+	// later.
+	ID       string `json:"id,omitempty"`
+	Replaced bool   `json:"replaced,omitempty"`
 }
 
 // Values of CertificateStatus.Of.
