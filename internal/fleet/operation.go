@@ -166,12 +166,17 @@ type Operation struct {
 	Since time.Time `json:"since,omitzero" view:"always"`
 	// Paused is the user who paused the operation.
 	Paused string `json:"paused,omitempty" view:"always"`
+	// AbortedBy is the user who aborted a restart that had started. The leader ends it once no server is down. Paused is
+	// set too, so that a leader of an older release, which drops this field, restarts no further server.
+	AbortedBy string `json:"aborted_by,omitempty" view:"always"`
 	// Halted is set from a failure, described in Waits, until the operation is resumed. Resumed
 	// then restarts the phase's timer.
 	Halted  bool `json:"halted,omitempty" view:"always"`
 	Resumed bool `json:"resumed,omitempty" view:"always"`
 	// Waits describes what the phase is waiting for, if anything.
 	Waits string `json:"waits,omitempty" view:"own"`
+	// Queued is set if Waits refers to another operation or to a drain. SetWaits clears it.
+	Queued bool `json:"queued,omitempty" view:"always"`
 	// AwaitsUndrain is the drained node that Waits refers to, if any. SetWaits clears it.
 	AwaitsUndrain string `json:"awaits_undrain,omitempty" view:"never"`
 	// Gate is the gate that Waits refers to, or that refused the operation. SetWaits clears it.
@@ -187,7 +192,12 @@ type Operation struct {
 }
 
 // SetWaits replaces what op is waiting for.
-func (op *Operation) SetWaits(text string) { op.Waits, op.AwaitsUndrain, op.Gate = text, "", "" }
+func (op *Operation) SetWaits(text string) {
+	op.Waits, op.AwaitsUndrain, op.Gate, op.Queued = text, "", "", false
+}
+
+// IsRestart reports whether op is a rolling restart, which does not change the spec.
+func (op Operation) IsRestart() bool { return op.Kind == OperationRollout && op.Rollout.Again }
 
 // Skips reports whether an operator disabled a gate for op.
 func (op Operation) Skips(gate Gate) bool {

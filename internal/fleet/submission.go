@@ -32,10 +32,11 @@ type SubmittedSettings struct {
 	Next GroupSpec `json:"next"`
 }
 
-// Hold pauses an operation, or resumes it.
+// Hold pauses or resumes an operation, or aborts a restart. A leader of an older release takes Abort for a pause.
 type Hold struct {
 	ID        string `json:"id"`
 	Resume    bool   `json:"resume,omitempty"`
+	Abort     bool   `json:"abort,omitempty"`
 	SkipGates []Gate `json:"skip_gates,omitempty"`
 }
 
