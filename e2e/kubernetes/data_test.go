@@ -171,6 +171,8 @@ func TestSettingsUsersAndTLS(t *testing.T) {
 	}
 
 	errtest.Must(t, g.apply(spec+", tls: 'on'"))
+	g.awaitMessage("Progressing", "plaintext clients would be locked out")
+	g.disconnect()
 	g.await(func() error {
 		if r := g.resource(); r.condition("Progressing").Status != "False" || !strings.HasPrefix(g.secret("uri"), "rediss://") {
 			return fmt.Errorf("the resource is %+v", r)

@@ -27,6 +27,7 @@ type group struct {
 	namespace string
 	// clientNode is the node from which the test connects.
 	clientNode string
+	clients    []*goredis.Client
 }
 
 // resource holds the fields of a RedisGroup that the tests read.
@@ -155,8 +156,16 @@ func (g *group) options(service string) *goredis.Options {
 
 func (g *group) connect(options *goredis.Options) *goredis.Client {
 	client := goredis.NewClient(options)
+	g.clients = append(g.clients, client)
 	g.t.Cleanup(func() { _ = client.Close() })
 	return client
+}
+
+// disconnect closes the clients that connect has returned.
+func (g *group) disconnect() {
+	for _, client := range g.clients {
+		_ = client.Close()
+	}
 }
 
 // masters asks every server for its role. It fails unless each replica is in sync.
