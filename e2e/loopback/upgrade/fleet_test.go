@@ -47,6 +47,9 @@ func (f *releasedFleet) replace(by program, who string) {
 	if strings.HasPrefix(who, "agent ") {
 		f.waitReported(before, who)
 	}
+	if strings.HasPrefix(who, "proxy ") { // unlike an agent, a proxy withdraws its services when it stops
+		eventually(f.t, waitLimit, who+" has registered again", func() string { return changedServices(f.services, f.registered()) })
+	}
 	f.checkUndisturbed(fmt.Sprintf("%s is run by %s", who, by))
 }
 

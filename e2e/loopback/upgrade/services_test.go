@@ -4,6 +4,7 @@ package upgrade
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
@@ -25,10 +26,19 @@ func (s *site) registered() map[string]string {
 func (f *releasedFleet) sameServices(when string) {
 	f.t.Helper()
 	now := f.registered()
-	for id, was := range f.services {
-		if now[id] != was {
-			f.t.Errorf("%s: the service %s was %q and is %q", when, id, was, now[id])
-		}
+	if changed := changedServices(f.services, now); changed != "" {
+		f.t.Errorf("%s:\n%s", when, changed)
 	}
 	f.services = now
+}
+
+// changedServices describes the services of before that are missing or different in now.
+func changedServices(before, now map[string]string) string {
+	var changes []string
+	for id, was := range before {
+		if now[id] != was {
+			changes = append(changes, fmt.Sprintf("the service %s was %q and is %q", id, was, now[id]))
+		}
+	}
+	return strings.Join(changes, "\n")
 }
