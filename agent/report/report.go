@@ -54,7 +54,7 @@ func Redis(s observe.Seen) *fleet.RedisReport {
 		r.LacksKeys, r.Skipped = s.LacksKeys, s.Facts.Redis != nil && s.Facts.Redis.Skipped
 	}
 	for _, rep := range i.Replicas {
-		if rep.State != "online" {
+		if rep.State != "online" || rep.Addr.Port == 0 { // a client such as redis-cli --rdb announces no port
 			continue
 		}
 		r.Replicas = append(r.Replicas, rep.Addr)

@@ -81,8 +81,14 @@ func (a Addr) String() string {
 	return net.JoinHostPort(a.Host, strconv.Itoa(a.Port))
 }
 
-// MarshalText writes host:port, so that records carry one string.
-func (a Addr) MarshalText() ([]byte, error) { return []byte(a.String()), nil }
+// MarshalText writes host:port, so that records carry one string. Servers pass on whatever address a client announces.
+// One that UnmarshalText would reject is written as empty, because it would make the whole record unreadable.
+func (a Addr) MarshalText() ([]byte, error) {
+	if a.Port < 1 || a.Port > 65535 || strings.ContainsAny(a.Host, "[]") {
+		return nil, nil
+	}
+	return []byte(a.String()), nil
+}
 
 // UnmarshalText reads host:port; empty text is the zero Addr.
 func (a *Addr) UnmarshalText(b []byte) error {

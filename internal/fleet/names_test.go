@@ -25,3 +25,18 @@ func TestOneFormOfAHost(t *testing.T) {
 		t.Errorf("the report was read as %+v", r)
 	}
 }
+
+func TestAnyAddressLeavesARecordReadable(t *testing.T) {
+	t.Parallel()
+	for written, want := range map[Addr]Addr{
+		{"fd00::1", 6379}: {"fd00::1", 6379}, {"", 6379}: {"", 6379},
+		{"10.0.0.7", 0}: {}, {"10.0.0.7", 65536}: {}, {"a]b", 6379}: {},
+	} {
+		text, err := json.Marshal(SeenInstance{Addr: written})
+		errtest.Must(t, err)
+		var read SeenInstance
+		if err := json.Unmarshal(text, &read); err != nil || read.Addr != want {
+			t.Errorf("%s is read as %q (%v), want %q", text, read.Addr, err, want)
+		}
+	}
+}

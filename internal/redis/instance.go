@@ -137,6 +137,11 @@ func parseInstances(items []any) []Instance {
 	return list
 }
 
+// parseReplicas leaves out the entries for clients such as redis-cli --rdb, which announce no port (hazard S28).
+func parseReplicas(items []any) []Instance {
+	return slices.DeleteFunc(parseInstances(items), func(i Instance) bool { return i.Addr.Port == 0 })
+}
+
 // parseInstance reads the flat list of names and values of one entry.
 func parseInstance(pairs []any) Instance {
 	var i Instance

@@ -46,21 +46,20 @@ func (s *SentinelClient) Master(ctx context.Context, master string) (Instance, e
 
 // Replicas returns the replicas that the sentinel knows.
 func (s *SentinelClient) Replicas(ctx context.Context, master string) ([]Instance, error) {
-	return s.instances(ctx, "REPLICAS", master)
+	items, err := s.list(ctx, "REPLICAS", master)
+	return parseReplicas(items), err
 }
 
 // Sentinels returns the sentinel's known peers.
 func (s *SentinelClient) Sentinels(ctx context.Context, master string) ([]Instance, error) {
-	return s.instances(ctx, "SENTINELS", master)
+	items, err := s.list(ctx, "SENTINELS", master)
+	return parseInstances(items), err
 }
 
-func (s *SentinelClient) instances(ctx context.Context, list, master string) ([]Instance, error) {
-	reply, err := s.do(ctx, "SENTINEL", list, master)
-	if err != nil {
-		return nil, err
-	}
+func (s *SentinelClient) list(ctx context.Context, kind, master string) ([]any, error) {
+	reply, err := s.do(ctx, "SENTINEL", kind, master)
 	items, _ := reply.([]any)
-	return parseInstances(items), nil
+	return items, err
 }
 
 // GetMasterAddr returns the master address given to clients, or ErrNoMaster.

@@ -3,7 +3,9 @@ package redis_test
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -396,5 +398,24 @@ func TestReset(t *testing.T) {
 	errtest.Must(t, c.SetMonitor(t.Context(), want))
 	if got := observe(t, c, false).Master; got.Quorum != 1 || got.DownAfter != 7*time.Second || got.FailoverTimeout != 9*time.Second || got.ParallelSyncs != 3 {
 		t.Errorf("it has %+v", got)
+	}
+}
+
+// TestDownloadingClientIsNoReplica covers hazard S28.
+func TestDownloadingClientIsNoReplica(t *testing.T) {
+	t.Parallel()
+	master := secured(t)
+	client, err := net.Dial("tcp", master.addr.String())
+	errtest.Must(t, err)
+	defer client.Close()
+	_, err = fmt.Fprintf(client, "AUTH %s\r\nSYNC\r\n", password)
+	errtest.Must(t, err)
+	s := sentinel(t, 1, master.addr)
+	waittest.For(t, waittest.Limit, "the sentinel has recorded the client", func() bool {
+		text, _ := os.ReadFile(s.conf())
+		return regexp.MustCompile(`known-replica main \S+ 0\n`).Match(text)
+	})
+	if v := observe(t, dialSentinel(t, s.addr), false); len(v.Replicas)+len(v.Report.Replicas) > 0 {
+		t.Errorf("the replicas are %+v", v.Report.Replicas)
 	}
 }

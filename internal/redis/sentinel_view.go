@@ -168,7 +168,7 @@ func (v *View) parseMaster(replies []*goredis.Cmd) (sure bool) {
 	v.Report.MasterFlags = v.Master.Flags
 	v.Report.Quorum = v.Master.Quorum
 	replicas, _ := replies[viewReplicas].Slice()
-	v.Replicas = parseInstances(replicas)
+	v.Replicas = parseReplicas(replicas)
 	sure = true
 	for n := range v.Replicas {
 		seen, ok := seenInstance(&v.Replicas[n])

@@ -172,7 +172,7 @@ func (c *StatsClient) watched(ctx context.Context) (all []Watched, err error) {
 		if r, err = c.pipeline(ctx, command("SENTINEL", "REPLICAS", w.Name), command("SENTINEL", "SENTINELS", w.Name), command("SENTINEL", "CKQUORUM", w.Name)); err != nil {
 			break
 		}
-		w.Replicas, w.Sentinels = parseInstances(items(r[0].Val())), parseInstances(items(r[1].Val()))
+		w.Replicas, w.Sentinels = parseReplicas(items(r[0].Val())), parseInstances(items(r[1].Val()))
 		w.Quorum = text(r[2].Val())
 		w.QuorumOK = r[2].Err() == nil
 		if !w.QuorumOK {

@@ -124,6 +124,9 @@ func (m *MonitoredMaster) read(sub string, args []string) error {
 	if len(args) < 2 || len(args) > 3 {
 		return fmt.Errorf("expected a host and a port, found %d arguments after the master name", len(args))
 	}
+	if args[1] == "0" { // Sentinel also records what it cannot connect to (hazard S28)
+		return nil
+	}
 	addr, err := parseAddress(args[0], args[1])
 	if err != nil {
 		return err

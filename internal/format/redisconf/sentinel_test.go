@@ -30,6 +30,11 @@ func TestReadSentinelState(t *testing.T) {
 			}}},
 		},
 		{
+			name: "a client of redis-cli --rdb, and a peer whose address another has taken",
+			text: "sentinel monitor m h 1 2\nsentinel known-replica m 10.0.0.7 0\nsentinel known-sentinel m n2 0 " + id("b") + "\n",
+			want: SentinelState{Masters: []MonitoredMaster{{Name: "m", Addr: fleet.Addr{Host: "h", Port: 1}, Quorum: 2}}},
+		},
+		{
 			name: "old words, two masters, IPv6",
 			text: "SENTINEL Monitor a ::1 1 1\nsentinel monitor b h 2 1\nsentinel known-slave b fe80::1 3\nsentinel known-sentinel b h 4\n",
 			want: SentinelState{Masters: []MonitoredMaster{
