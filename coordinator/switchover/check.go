@@ -29,6 +29,8 @@ type Finding struct {
 	via      redis.Network
 	// slow is set if the master is slow to answer.
 	slow bool
+	// reason and requester describe the request, for its event.
+	reason, requester string
 }
 
 // Access returns the password and the network with which the group was queried.
@@ -80,7 +82,9 @@ func (r Runner) Check(ctx context.Context, op fleet.Operation) (Finding, error) 
 		force = slices.Concat(force, assess.ChecksOfSlowServer())
 	}
 	judgement := switchover.Check(t, facts, force)
-	return Finding{Target: t, Decision: judgement, password: password, via: via, slow: slow}, nil
+	f := Finding{Target: t, Decision: judgement, password: password, via: via, slow: slow}
+	f.reason, f.requester = state.SwitchoverReason(op)
+	return f, nil
 }
 
 // readiness returns the group's health, and the operations that are in the way.

@@ -15,8 +15,8 @@ import (
 
 // recordRequest records who requested a switchover, and returns that event. Failure is only a warning, since older
 // operator tokens cannot write events.
-func (r Runner) recordRequest(ctx context.Context, op fleet.Operation, from string) fleet.Event {
-	event := fleet.PlannedFailover(time.Now(), op.By, commandName(op), op.Groups[0], from)
+func (r Runner) recordRequest(ctx context.Context, op fleet.Operation, f Finding) fleet.Event {
+	event := fleet.PlannedFailover(time.Now(), f.requester, f.reason, op.Groups[0], f.Master.Node)
 	if err := r.recordEvent(ctx, event); err != nil && !errors.Is(err, context.Canceled) {
 		r.Progress("cannot record the requester in the event history: %v", err)
 	}
@@ -72,14 +72,4 @@ func (r Runner) recordEvent(ctx context.Context, e fleet.Event) error {
 		}
 	}
 	return err
-}
-
-func commandName(op fleet.Operation) string {
-	if op.Code == fleet.CodeSlowDisk || op.Code == fleet.CodeMasterReturn {
-		return "automatic switchover"
-	}
-	if op.Drill == "" {
-		return "redfleet failover"
-	}
-	return "redfleet drill failover"
 }

@@ -73,7 +73,7 @@ func (r Runner) Run(ctx context.Context, op fleet.Operation) (result switchover.
 			return fmt.Errorf("%w: a switchover to %s needs a coordinator, and none picked up the request; start one, or omit --to",
 				ErrRefused, op.To)
 		}
-		request := r.recordRequest(ctx, op, f.Master.Node)
+		request := r.recordRequest(ctx, op, f)
 		if r.Starting != nil {
 			r.Starting()
 		}

@@ -39,6 +39,9 @@ const (
 	CodeNodeOnline Code = "node-online"
 	// CodeGroupHealth is the Event.What of a change in a group's health, which follows from another event.
 	CodeGroupHealth Code = "group-health"
+	// CodeWritesRefused is the Event.What of a master that begins to refuse writes, and CodeWritesAccepted that of the end.
+	CodeWritesRefused  Code = "writes-refused"
+	CodeWritesAccepted Code = "writes-accepted"
 	// CodeFlushed is the Event.What of a FLUSHALL or FLUSHDB.
 	CodeFlushed Code = "flushed"
 	// CodeAlertStarted and CodeAlertEnded are the Event.What of an EventAlert.

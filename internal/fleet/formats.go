@@ -102,6 +102,18 @@ func (e *Event) MasterChange() (m Move, ok bool) {
 	return m, e.What == MasterChangeText(m.To, m.From)
 }
 
+// EffectiveMarks returns e.Marks. Up to 0.6.0, discarded writes have no mark, so it is derived from the texts.
+func (e *Event) EffectiveMarks() []TraceEvent {
+	amount, discarded := strings.CutPrefix(e.What, "a sync discarded about ")
+	if !discarded || len(e.Marks) > 0 {
+		return e.Marks
+	}
+	m := TraceEvent{At: e.At, Word: MarkDiscarded, Of: e.Node}
+	_, _ = fmt.Sscan(amount, &m.Count) // the text always has a number
+	_, m.Text, _ = strings.Cut(e.Why, "run on this node: ")
+	return []TraceEvent{m}
+}
+
 // Releases up to 0.6.0 wrote these marks into InitialMaster, to keep even older coordinators from electing a master.
 const (
 	// securedSuffix follows the entry, even an empty one, of a group that was created with TLS, users or modules.

@@ -149,8 +149,8 @@ type Event struct {
 	Why   string `json:"why,omitempty" view:"own"`
 	// Code identifies the message independently of its wording. Most events have none.
 	Code Code `json:"code,omitempty" view:"own"`
-	// Outage is `degraded` or `down` if an unplanned outage of the group begins or changes with this event, and `over` if
-	// it ends. A node's event does not change an outage that has already begun.
+	// Outage is `degraded`, `refusing` or `down` if an unplanned outage of the group begins or changes with this event, and
+	// `over` if it ends. A node's event does not change an outage that has already begun.
 	Outage OutageStage `json:"outage,omitempty" view:"always"`
 	// SharedWhy is set if Why can mention other groups, as in an operation on several. Tokens for one group do not get it.
 	SharedWhy bool `json:"shared_why,omitempty" view:"never"`
@@ -170,9 +170,10 @@ type Event struct {
 // OutageStage is the state of a group during or after an outage.
 type OutageStage string
 
-// The stages of an outage.
+// The stages of an outage. OutageRefusing means that a master is running, but does not accept writes.
 const (
 	OutageDegraded OutageStage = "degraded"
+	OutageRefusing OutageStage = "refusing"
 	OutageDown     OutageStage = "down"
 	OutageOver     OutageStage = "over"
 )

@@ -296,6 +296,31 @@ func PlannedFailover(at time.Time, who, verb, group, from string) Event {
 		Why: verb + ", by " + who}
 }
 
+// SwitchoverReason returns why the switchover op was requested, and by whom. If it is part of another operation, both are
+// that operation's.
+func (st State) SwitchoverReason(op Operation) (why, who string) {
+	parent, isPart := st.Operations[op.ParentID()]
+	switch { // no text names the parent's groups, which the reader may not be allowed to see
+	case op.Drill != "":
+		return "redfleet drill failover", op.By
+	case op.Code == CodeMaintain:
+		return "return of the master after maintenance", op.By
+	case op.ByCode() != "":
+		return "automatic switchover", op.By
+	case !isPart:
+		return "redfleet failover", op.By
+	case parent.Kind == OperationDrain:
+		why = "drain of " + parent.Node
+	case parent.Kind == OperationRollout:
+		why = "rolling restart"
+	case parent.Kind == OperationReplace:
+		why = "removal of " + parent.Node
+	default:
+		why = "change of the group's members"
+	}
+	return why, cmp.Or(parent.By, "an operator")
+}
+
 // Planned reports whether e is a PlannedFailover of group from the given node.
 func (e *Event) Planned(group, from string) bool {
 	return e.Group == group && e.Node == from && e.WhatCode() == CodeSwitchoverRequested

@@ -26,7 +26,7 @@ type TraceEvent struct {
 	Errors int      `json:"errors,omitempty"`
 	For    Duration `json:"for,omitempty"`
 	Text   string   `json:"text,omitempty"`
-	// ReplID identifies the promotion that a switchover caused, by the new master's replication ID.
+	// ReplID identifies the promotion that a switchover caused or that lost writes, by the new master's replication ID.
 	ReplID string `json:"replid,omitempty"`
 }
 
@@ -72,6 +72,9 @@ const (
 	// MarkWaited records that Count commands waited in a proxy, for up to For, with Errors
 	// failures.
 	MarkWaited = "waited"
+	// MarkDiscarded records that a sync discarded about Count bytes of writes, which Of had and the master with ReplID
+	// lacked. Text is the command that restores them, if their files were kept.
+	MarkDiscarded = "discarded"
 	// MarkDropped replaces Count marks that exceeded the limit.
 	MarkDropped = "dropped"
 )

@@ -134,9 +134,9 @@ func (e Event) VisibleTo(group string) (Event, bool) {
 	v := visibleFields(e, len(groups) == 1 && !e.SharedWhy)
 	v.Group = group
 	switch {
-	case len(groups) > 1:
+	case len(groups) > 1 && e.Code != CodeNodeOffline && e.Code != CodeNodeOnline: // these name only the node
 		v.What = actionOf(e.What, slices.DeleteFunc(groups, func(name string) bool { return name == group })) + withheld
-	case e.SharedWhy:
+	case len(groups) > 1, e.SharedWhy:
 		v.What, v.Code, v.Why = e.What, e.Code, withhold(e.Why)
 	}
 	return v, true

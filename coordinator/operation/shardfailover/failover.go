@@ -152,12 +152,13 @@ func recordResult(state fleet.State, op fleet.Operation, moves []Move, done *ope
 	_ = json.Unmarshal(done.Result, &p) // written by this process
 	m.Moved, m.Held = true, p.Held
 	s, due := operation.Advance(state, with(op, moves), fleet.OperationRunning, "")
-	e := operation.Event(state, op.Groups[0], op, m.String(), "requested by "+op.By+": operation "+op.ID)
+	why, who := state.SwitchoverReason(op)
+	e := operation.Event(state, op.Groups[0], op, m.String(), why+", by "+who)
 	if p.ReplID == "" {
-		e.Why = "cause unconfirmed: operation " + op.ID + " requested this, but the cluster may have failed over automatically"
+		e.Why = "cause unconfirmed: a switchover was requested (" + e.Why + "), but the cluster may have failed over automatically"
 	} else {
 		e.Marks = []fleet.TraceEvent{{At: op.Since, Word: fleet.MarkPlanned, Of: m.From, To: m.To, Shard: m.Shard, For: m.Held,
-			Text: "operation " + op.ID + ", by " + op.By, ReplID: p.ReplID}}
+			Text: e.Why, ReplID: p.ReplID}}
 	}
 	s.Events = []fleet.Event{e}
 	return s, due
