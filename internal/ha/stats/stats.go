@@ -5,6 +5,7 @@ package stats
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"slices"
 	"time"
 
@@ -43,6 +44,9 @@ func (f Figures) WithHitRate() Figures {
 	return f
 }
 
+// NearlyFull reports whether memory has reached 90% of its limit.
+func (f Figures) NearlyFull() bool { return f.MaxMemory > 0 && 10*f.Memory >= 9*f.MaxMemory }
+
 // Reading is what an agent serves about one server.
 type Reading struct {
 	GroupID string     `json:"group_id"`
@@ -69,6 +73,8 @@ type Group struct {
 	// Total is the sum over the masters that respond, or nil if none does. A standby site counts one server instead.
 	Total   *Figures `json:"total"`
 	Servers []Server `json:"servers"`
+	// FullShards lists the shards of a cluster whose master uses 90% of its `maxmemory` or more, which Total can hide.
+	FullShards []int `json:"full_shards,omitempty"`
 	// History and Slow are set by `top` for a single group.
 	History *History    `json:"history,omitempty"`
 	Slow    []SlowEntry `json:"slow,omitempty"`
@@ -147,6 +153,12 @@ func Combine(name string, servers []Server, readings []Reading) Group {
 		for _, e := range r.Slow {
 			e.Node, e.Addr = s.Node, s.Addr
 			g.Slow = append(g.Slow, e)
+		}
+	}
+	isCluster := slices.ContainsFunc(servers, func(s Server) bool { return s.Shard != nil })
+	for _, shard := range slices.Sorted(maps.Keys(masters)) {
+		if isCluster && masters[shard].NearlyFull() {
+			g.FullShards = append(g.FullShards, shard)
 		}
 	}
 	g.Total, g.Slow = masters.total(), Newest(g.Slow, SlowEntries)
