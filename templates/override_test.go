@@ -80,7 +80,7 @@ func TestOverrideIsRefused(t *testing.T) {
 		{"loses the port", RedisTemplate, without("port"), `"port" is missing`},
 		{"does not quote the password", RedisTemplate, replace("{{quote .Password}}", "{{.Password}} x"), `"requirepass" differs from the value`},
 		{"opens protected-mode", RedisTemplate, replace("protected-mode yes", "protected-mode no"), `"protected-mode" differs from the value`},
-		{"sets a role", RedisTemplate, func(s string) string { return s + "slaveof h 1\n" }, `"replicaof" appears 1 times`},
+		{"sets a role", RedisTemplate, func(s string) string { return s + "slaveof h 1\n" }, `"replicaof" appears 1 time `},
 		{"adds an aclfile", RedisTemplate, func(s string) string { return s + "aclfile /x\n" }, `sets "aclfile"`},
 		{"adds an include", RedisTemplate, func(s string) string { return s + "include /x\n" }, `sets "include"`},
 		{"drops the spec's settings", RedisTemplate, replace(".Settings}}\n{{.}}", ".Settings}}"), `"maxmemory" is missing`},

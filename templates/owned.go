@@ -7,6 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // want is an owned directive as a template must render it.
@@ -43,8 +44,8 @@ func (w want) verify(found [][]string) error {
 	case len(found) == 0:
 		return fmt.Errorf("the line %q is missing; redfleet owns it, so restore it from the built-in template", w.name)
 	case len(found) != len(w.lines):
-		return fmt.Errorf("%q appears %d times instead of %d; redfleet owns it, so write it as in the built-in template",
-			w.name, len(found), len(w.lines))
+		return fmt.Errorf("%q appears %s instead of %d; redfleet owns it, so write it as in the built-in template",
+			w.name, text.Count(len(found), "time"), len(w.lines))
 	default:
 		return fmt.Errorf("%q differs from the value that redfleet sets; write it as in the built-in template", w.name)
 	}

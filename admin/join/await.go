@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/text"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -200,7 +201,8 @@ func (p *Plan) unitsMissing(ctx context.Context, u Units) (string, error) {
 			return "", err
 		}
 		if d.Restarts-p.kept[unit] >= maxRestarts || d.Active == "failed" {
-			return "", fmt.Errorf("%s keeps failing (%s, result %s, restarted %d times); see journalctl -u %s", unit, d.Active, d.Result, d.Restarts, unit)
+			return "", fmt.Errorf("%s keeps failing (%s, result %s, restarted %s); see journalctl -u %s",
+				unit, d.Active, d.Result, text.Count(d.Restarts, "time"), unit)
 		}
 		if d.Active != "active" {
 			return fmt.Sprintf("waiting for %s, which is %s (%s)", unit, d.Active, d.Sub), nil

@@ -129,7 +129,8 @@ func (p Plan) validate() error {
 		return nil
 	}
 	if _, errs := p.spec().Validate(); len(errs) > 0 {
-		return fmt.Errorf("a cluster on %d nodes with --instances %d: %s", p.Nodes, p.perNode(), errs[0].Message)
+		return fmt.Errorf("a cluster on %s with --instances %d: %s",
+			text.Count(p.Nodes, "node"), p.perNode(), errs[0].Message)
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/redis/engine"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // ErrNotVerified means that the lab started but did not pass verify in time.
@@ -130,8 +131,9 @@ func (l *Lab) checkNoOther(ctx context.Context, client *consul.Client) error {
 		return fmt.Errorf("Consul at %s: %w", l.Plan.Consul, err)
 	}
 	if len(found) > 0 {
-		return fmt.Errorf("Consul at %s already has a fleet named %q (%d keys under %s), from a running or abandoned lab; stop that "+
-			"lab, or remove its records with: consul kv delete -recurse %s", l.Plan.Consul, Fleet, len(found), prefix, prefix)
+		return fmt.Errorf("Consul at %s already has a fleet named %q (%s under %s), from a running or abandoned lab; stop that "+
+			"lab, or remove its records with: consul kv delete -recurse %s",
+			l.Plan.Consul, Fleet, text.Count(len(found), "key"), prefix, prefix)
 	}
 	return nil
 }
@@ -162,7 +164,7 @@ func (l *Lab) startAll(ctx context.Context, client *consul.Client) (time.Time, e
 	if len(missing) == 0 && !freshConsul {
 		return time.Time{}, nil
 	}
-	l.progress("starting %d redfleet processes on %d nodes", len(missing), l.Plan.Nodes)
+	l.progress("starting %d redfleet processes on %s", len(missing), text.Count(l.Plan.Nodes, "node"))
 	var g errgroup.Group
 	for _, u := range missing {
 		g.Go(func() error { return l.units.Start(ctx, u) })

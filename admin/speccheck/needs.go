@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/nodesconf"
 	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // finding is a problem with directives that the engine accepts individually.
@@ -66,7 +67,8 @@ func checkWrites(g fleet.GroupSpec) []finding {
 		return nil
 	}
 	return []finding{{directives: []string{"min-replicas-to-write"}, message: fmt.Sprintf(
-		"each write would need %d replicas but %s has %d, so all writes would be rejected; omit it, or use a smaller number", n, who, replicas)}}
+		"each write would need %s but %s has %d, so all writes would be rejected; omit it, or use a smaller number",
+		text.Count(n, "replica"), who, replicas)}}
 }
 
 func checkClients(g fleet.GroupSpec) []finding {

@@ -2,10 +2,10 @@ package distro
 
 import (
 	"encoding/json"
-	"fmt"
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Report limits. Adopted instances drop out, so the next `redfleet adopt` sees the rest.
@@ -57,7 +57,7 @@ func reportable(found []fleet.Unmanaged, goal *fleet.Goal) (out []fleet.Unmanage
 		return u.Addr.Port
 	}
 	slices.SortStableFunc(out, func(a, b fleet.Unmanaged) int { return place(a) - place(b) })
-	more := fleet.Unmanaged{Unit: fmt.Sprintf("%d more units", len(out)-maxListed), Kind: fleet.KindRedis,
+	more := fleet.Unmanaged{Unit: text.Count(len(out)-maxListed, "more unit"), Kind: fleet.KindRedis,
 		Refused: []string{"they do not fit in the agent's report; adopt the other groups first"}}
 	return append(out[:maxListed], more)
 }

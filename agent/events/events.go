@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/site"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Recorder records the events. Only the agent's main loop may use it.
@@ -213,8 +214,8 @@ func KeyLoss(g fleet.InstanceGoal, node string, s observe.Seen) (e fleet.Event, 
 		return e, false
 	}
 	return fleet.Event{Group: g.Group, Severity: fleet.SeverityCritical,
-		What: fmt.Sprintf("%s on %s restarted as the master with %d keys, but its replica %s had %d", g.ID, node, has,
-			was.Addr, was.Keys),
+		What: fmt.Sprintf("%s on %s restarted as the master with %s, but its replica %s had %d",
+			g.ID, node, text.Count(int(has), "key"), was.Addr, was.Keys),
 		Why: "the other keys were not on its disk; those that had not expired are lost when the replicas sync"}, true
 }
 

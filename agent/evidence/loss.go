@@ -55,7 +55,8 @@ func DecideLoss(c Case, silent []string) Decision {
 		}
 	}
 	if need := max(fleet.Majority(len(c.Sentinels)), c.Monitor.Quorum); c.SinceEnd < 0 || votes < need {
-		return c.wait("not-silent", "%d sentinels have heard nothing from %s, but %d must agree", votes, c.Node, need)
+		return c.wait("not-silent", "%d of %d sentinels have heard nothing from %s, but %d must agree",
+			votes, len(c.Sentinels), c.Node, need)
 	}
 	c.Monitor.OnCrash, c.Last = "", connected(c.Self, c.Servers)
 	d := Decide(c)

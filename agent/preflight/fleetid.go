@@ -12,6 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // dirFact describes an instance directory.
@@ -85,5 +86,5 @@ func checkFleetID(in *Input, f fleetFacts) Finding {
 		return warn("move them away if they are not needed; a new group of the same name would consider their data when it elects a master",
 			"%s: not used by any group of this fleet", strings.Join(unknown, ", "))
 	}
-	return ok("%d directories of this fleet's groups", len(f.dirs))
+	return ok("%s of this fleet's groups", text.Count(len(f.dirs), "directory"))
 }

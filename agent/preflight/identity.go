@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 type identityFacts struct {
@@ -48,7 +49,7 @@ func checkMachineID(in *Input, f identityFacts) Finding {
 		return fail("on the clone, run: rm /etc/machine-id /var/lib/dbus/machine-id; systemd-machine-id-setup; reboot",
 			"%s (%s) has the machine-id of %s, %s: one was cloned from the other", in.Config.Node, in.Config.Address, strings.Join(same, ", "), f.machineID)
 	}
-	return ok("%s is not used by any of the %d other nodes", f.machineID, len(in.others()))
+	return ok("%s is not used by the %s", f.machineID, text.Count(len(in.others()), "other node"))
 }
 
 // checkNodeName looks for another host with this node's name or address (hazard M4).

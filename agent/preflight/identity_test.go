@@ -24,7 +24,7 @@ var ofM1 = map[string]string{"/etc/machine-id": "m1\n", "/var/lib/redfleet/state
 
 func TestMachineID(t *testing.T) {
 	runCases(t, "machine-id", map[string]fileCase{
-		"unique": {files: ofM1, state: reported("n2", true, fleet.Report{MachineID: "m2"}), want: OK, seen: "not used by any of the 1 other nodes"},
+		"unique": {files: ofM1, state: reported("n2", true, fleet.Report{MachineID: "m2"}), want: OK, seen: "not used by the 1 other node"},
 		"itself": {files: ofM1, state: reported("n1", true, fleet.Report{MachineID: "m1"}), want: OK},
 		"a clone": {files: ofM1, state: reported("n2", true, fleet.Report{MachineID: "m1", Address: "10.0.0.2"}), want: Error,
 			seen: "n1 (127.0.0.1) has the machine-id of n2 (10.0.0.2), m1"},

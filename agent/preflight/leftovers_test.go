@@ -31,7 +31,7 @@ func TestFleetID(t *testing.T) {
 		"its own":          {files: node("f1"), state: world(), want: OK},
 		"another fleet's":  {files: node("f0"), state: world(), want: Error, seen: "fleet f0"},
 		"no records":       {files: node("f1"), want: NotApplicable},
-		"its own group":    {files: with(node("f1"), "/var/lib/redfleet/redis-main-6379/identity", "g1"), state: world(), want: OK, seen: "1 directories"},
+		"its own group":    {files: with(node("f1"), "/var/lib/redfleet/redis-main-6379/identity", "g1"), state: world(), want: OK, seen: "1 directory of"},
 		"another group's":  {files: with(node("f1"), "/var/lib/redfleet/redis-main-6379/identity", "g0"), state: world(), want: Error, seen: "belongs to group g0"},
 		"an unknown group": {files: with(node("f1"), "/var/lib/redfleet/redis-old-6379/dump.rdb", ""), state: world(), want: Warning, seen: "redis-old-6379"},
 		"a damaged file":   {files: map[string]string{"/var/lib/redfleet/state/node.json": "{"}, state: world(), want: Warning, seen: "damaged"},
@@ -59,7 +59,7 @@ func TestOtherConfig(t *testing.T) {
 	at := func(path, text string) map[string]string { return map[string]string{path: text} }
 	runCases(t, "other-config", map[string]fileCase{
 		"none":              {want: OK, seen: "no files in"},
-		"the packages'":     {files: at("/etc/redis/redis.conf", "port 6379\ncluster-enabled no\n"), want: OK, seen: "1 files"},
+		"the packages'":     {files: at("/etc/redis/redis.conf", "port 6379\ncluster-enabled no\n"), want: OK, seen: "1 file in"},
 		"their sentinel":    {files: at("/etc/redis/sentinel.conf", "sentinel monitor mymaster 127.0.0.1 6379 2\n"), want: OK},
 		"a manual replica":  {files: at("/etc/redis/redis.conf", "slaveof 10.0.0.1 6379\nmasterauth geheim\n"), want: Warning, seen: "replicates from 10.0.0.1:6379, has masterauth"},
 		"a manual sentinel": {files: at("/etc/valkey/sentinel.conf", "sentinel monitor shop 10.0.0.1 6379 2\n"), want: Warning, seen: "monitors shop at 10.0.0.1:6379"},

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // configFact lists the customizations in a distribution's configuration file.
@@ -71,7 +72,8 @@ func checkOtherConfigs(_ *Input, facts []configFact) Finding {
 		return warn("if that group is running, redfleet adopt can take it over; if it is gone, move the file away",
 			"%s", strings.Join(message, "; "))
 	case len(facts) > 0:
-		return ok("%d files in /etc/redis and /etc/valkey, as shipped by the packages; redfleet does not use them", len(facts))
+		return ok("%s in /etc/redis and /etc/valkey, as shipped by the packages; redfleet does not use them",
+			text.Count(len(facts), "file"))
 	}
 	return ok("no files in /etc/redis or /etc/valkey")
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // checkSentinels checks that the sentinels agree on the master and settings, and know each other.
@@ -31,7 +32,7 @@ func (s *search) checkSentinels() {
 	s.onePort("sentinels", addrs)
 	switch n := len(s.sentinels); {
 	case n < 3:
-		s.warn("%d sentinels: losing one leaves no majority for a failover; use 3, 5 or 7", n)
+		s.warn("%s: losing one leaves no majority for a failover; use 3, 5 or 7", text.Count(n, "sentinel"))
 	case n%2 == 0:
 		s.warn("%d sentinels tolerate no more failures than %d; use 3, 5 or 7", n, n-1)
 	}

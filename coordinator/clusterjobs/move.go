@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/format/nodesconf"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Effect labels of slot migration.
@@ -207,7 +208,8 @@ func (r *Runner) verifyEmpty(ctx context.Context) error {
 				return err
 			}
 			if keys := in.Keys - in.Libraries; keys > 0 || in.Loading {
-				return fmt.Errorf("shard %d has no slots but still has %d keys on %s: see redfleet cluster repair", s.Number, keys, member.Addr())
+				return fmt.Errorf("shard %d has no slots but still has %s on %s: see redfleet cluster repair",
+					s.Number, text.Count(int(keys), "key"), member.Addr())
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/adopt"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // ruleAdopted marks a master that predates redfleet and was not elected. Only Sentinel changes it
@@ -34,7 +35,8 @@ func adoptGroup(state fleet.State, g fleet.GroupSpec, marks fleet.Adoption, mint
 	}
 	p.Create = append(p.Create, rec)
 	p.Events = append(p.Events, fleet.Event{At: state.Now, Group: g.Name, Node: d.Node,
-		What: fmt.Sprintf("adopted group %s with %d running instances", g.Name, len(marks.Instances)), Why: d.Reason})
+		What: fmt.Sprintf("adopted group %s with %s", g.Name, text.Count(len(marks.Instances), "running instance")),
+		Why:  d.Reason})
 	return rec, true
 }
 

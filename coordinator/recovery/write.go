@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // The labels of a recovery's effects.
@@ -117,7 +118,8 @@ func (o Options) commit(f Finding) ([]consul.Op, error) {
 	if err != nil {
 		return nil, err
 	}
-	offered := fmt.Sprintf("Consul had no records; %d agents sent their state, up to epoch %d", len(f.Offers), f.Plan.Control.Committed)
+	offered := fmt.Sprintf("Consul had no records; %s sent their state, up to epoch %d",
+		text.Count(len(f.Offers), "agent"), f.Plan.Control.Committed)
 	event, err := records.Encode(fleet.Event{
 		At: o.Now(), Who: o.Who, What: "the fleet's records were rebuilt",
 		Why: strings.Join(append([]string{offered, OperationsLost}, f.Document(o.Fleet).Unfinished()...), "; "),

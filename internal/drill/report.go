@@ -5,6 +5,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/drill/history"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Report is the output of `redfleet drill -o json`. Times are in milliseconds.
@@ -103,13 +104,14 @@ func (r Report) Summary() []string {
 	if !r.Done {
 		return []string{"the drill caused no failure; the master is on " + r.NodeAfter()}
 	}
-	lost := fmt.Sprintf("%d acknowledged writes were lost, of which %d had reached every replica", r.Lost, r.LostWaited)
+	lost := fmt.Sprintf("%s, of which %d had reached every replica", history.Counted(r.Lost, "acknowledged writes were lost"), r.LostWaited)
 	if !r.Looked {
 		lost = "the servers' data could not be compared, so the number of lost writes is unknown"
 	}
 	out := []string{
 		fmt.Sprintf("the master was on %s and is now on %s", r.MasterBefore, r.NodeAfter()),
-		fmt.Sprintf("no writes were acknowledged for %d ms (at most %d ms before the drill); %d writes failed", r.GapMS, r.CalmGapMS, r.Failed),
+		fmt.Sprintf("no writes were acknowledged for %d ms (at most %d ms before the drill); %s failed",
+			r.GapMS, r.CalmGapMS, text.Count(r.Failed, "write")),
 		lost,
 	}
 	if r.Kind == Isolate {
@@ -119,7 +121,8 @@ func (r Report) Summary() []string {
 		for i := 1; i < len(out); i++ {
 			out[i] = "direct clients: " + out[i]
 		}
-		out = append(out, fmt.Sprintf("proxy clients: writes waited up to %d ms; %d writes failed", p.LongestMS, p.Failed), r.guarantee())
+		out = append(out, fmt.Sprintf("proxy clients: writes waited up to %d ms; %s failed",
+			p.LongestMS, text.Count(p.Failed, "write")), r.guarantee())
 	}
 	if r.Whole {
 		return append(out, fmt.Sprintf("the group was healthy again after %d ms", r.WholeMS))

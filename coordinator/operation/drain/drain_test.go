@@ -267,7 +267,7 @@ func TestRefusals(t *testing.T) {
 		"down_after 3s":       {3, "n1", downAfter(3 * time.Second), ""},
 		"a replica's, 2s":     {3, "n2", downAfter(2 * time.Second), ""},
 		"it wants 1 replica":  {3, "n1", wants("min-replicas-to-write", "1"), ""},
-		"it wants 2 replicas": {3, "n1", wants("min-replicas-to-write", "2"), "main: the master would refuse writes: 1 replicas would be left"},
+		"it wants 2 replicas": {3, "n1", wants("min-replicas-to-write", "2"), "main: the master would refuse writes: 1 replica would be left"},
 		"by the old name":     {3, "n2", wants("min-slaves-to-write", "2"), "main: the master would refuse writes"},
 		"adopted":             {3, "n2", func(f *fixture) { assesstest.Redis(f.W, "n2").Under = "redis.service" }, "main: the server on n2 was adopted"},
 	} {

@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Refusals returns one line for each group, except skip, that cannot do without node. Other drained
@@ -110,7 +111,8 @@ func (g group) copiesLost() string {
 
 func tooFew(config fleet.Directives, replicas int) string {
 	if need, _ := strconv.Atoi(cmp.Or(config.Value("min-replicas-to-write"), config.Value("min-slaves-to-write"))); replicas < need {
-		return fmt.Sprintf("the master would refuse writes: %d replicas would be left, but durability or min-replicas-to-write requires %d", replicas, need)
+		return fmt.Sprintf("the master would refuse writes: %s would be left, but durability or min-replicas-to-write requires %d",
+			text.Count(replicas, "replica"), need)
 	}
 	return ""
 }

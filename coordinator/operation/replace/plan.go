@@ -259,8 +259,8 @@ func (p *Plan) checkWrites(c Change, refuse func(string, ...any)) {
 	case c.Before.IsSynchronous() && left < 2:
 		refuse(`durability = "synchronous" needs at least 3 servers; replace the node with --replace-with NODE, or lower the durability first`)
 	case n > left:
-		refuse("min-replicas-to-write is %d and %d replicas would be left, so the master would refuse writes; replace the node instead: "+
-			"--replace-with NODE", n, left)
+		refuse("min-replicas-to-write is %d and %s would be left, so the master would refuse writes; replace the node instead: "+
+			"--replace-with NODE", n, text.Count(left, "replica"))
 	case n == left && n > 0 && len(c.After.Nodes) < len(c.Before.Nodes):
 		p.warn("group %s: min-replicas-to-write is %d, which equals the remaining replicas: losing or restarting one blocks all writes until it is back", c.Before.Name, n)
 	}
@@ -287,12 +287,14 @@ func (p *Plan) checkSentinels(state fleet.State, a fleet.Assessment, c Change, r
 	case works && ok < fleet.Majority(all) && ok >= need:
 		refuse("%d of its other sentinels can be reached, but a failover needs %d because removed sentinels still count: wait until they are forgotten", ok, fleet.Majority(all))
 	case ok < need && works && ok == known-1:
-		refuse("it has %d sentinels, and removing one would leave no majority for a failover. First add more to sentinel.nodes and apply the spec", known)
+		refuse("it has %s, and removing one would leave no majority for a failover. First add more to sentinel.nodes and apply the spec",
+			text.Count(known, "sentinel"))
 	case ok < need:
 		refuse("%d of its other sentinels can be reached, but a failover needs %d: bring their nodes back first; %s",
 			ok, need, cmp.Or(heldSentinel(state, c.Before.Name), recreateAdvice(a)))
 	case after < 3:
-		p.warn("group %s: %d sentinels cannot tolerate the loss of one, and no node could then be replaced; use 3 (--replace-with NODE)", c.Before.Name, after)
+		p.warn("group %s: %s cannot tolerate the loss of one, and no node could then be replaced; use 3 (--replace-with NODE)",
+			c.Before.Name, text.Count(after, "sentinel"))
 	case after%2 == 0:
 		p.warn("group %s: %d sentinels tolerate no more failures than %d", c.Before.Name, after, after-1)
 	}

@@ -283,7 +283,7 @@ func TestClusterMoveEmptiesLong(t *testing.T) {
 		r.must(r.send(masters[3].Myself, "CLUSTER", "SETSLOT", all[0].First, "IMPORTING", masters[1].Myself).Err())
 		r.must(r.send(masters[3].Myself, "ASKING", ";", "SET", key, "x").Err())
 		r.must(r.send(masters[3].Myself, "CLUSTER", "SETSLOT", all[0].First, "STABLE").Err())
-		if err := prove(); err == nil || !strings.Contains(err.Error(), "still has 1 keys") {
+		if err := prove(); err == nil || !strings.Contains(err.Error(), "still has 1 key ") {
 			t.Errorf("with a key: %v", err)
 		}
 	})

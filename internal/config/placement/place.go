@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Spec resolves the placements in s to node names and explains each choice. master returns the node
@@ -117,7 +118,8 @@ func (g *group) fill() error {
 	for len(g.nodes) < g.spec.Place.Count {
 		fit, unfit := g.candidates()
 		if len(fit) == 0 {
-			return fmt.Errorf("group %s needs %d nodes, but only %d can host it%s; join more nodes, or change its place setting", g.spec.Name, g.spec.Place.Count, len(g.nodes), formatReasons(unfit))
+			return fmt.Errorf("group %s needs %s, but only %d can host it%s; join more nodes, or change its place setting",
+				g.spec.Name, text.Count(g.spec.Place.Count, "node"), len(g.nodes), formatReasons(unfit))
 		}
 		node := g.best(fit, g.nodes)
 		reason := fmt.Sprintf("it runs the fewest instances (%d)", g.load[node])

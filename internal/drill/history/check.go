@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -164,7 +165,7 @@ func (r Row) claims() (claims []Claim) {
 func (c Claim) broken(f Found) (bad []string) {
 	count := func(what string, found, most int) {
 		if most != Unclaimed && found > most {
-			bad = append(bad, fmt.Sprintf("%d %s (limit %d)", found, what, most))
+			bad = append(bad, fmt.Sprintf("%s (limit %d)", Counted(found, what), most))
 		}
 	}
 	span := func(what string, found, most time.Duration) {
@@ -189,6 +190,14 @@ func (c Claim) broken(f Found) (bad []string) {
 	}
 	span("the proxy on a partitioned node acknowledged writes", p.Isolated, c.Fenced)
 	return bad
+}
+
+// Counted puts n before a clause about writes or logins, and makes the clause singular if n is 1.
+func Counted(n int, clause string) string {
+	if n == 1 {
+		clause = strings.NewReplacer("writes", "write", "logins", "login", "were", "was").Replace(clause)
+	}
+	return fmt.Sprintf("%d %s", n, clause)
 }
 
 // unexpectedRestarts returns the distinct units that restarted or stopped in the window and are not in

@@ -39,9 +39,9 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 	}{
 		{"a write is lost on every server", func(h *History) { h.without("", "plain", 20*time.Second, 98) },
 			func(calm, fault Found) bool { return fault.Lost == 1 && fault.LostWaited == 0 && calm.Lost == 0 },
-			"fault 1 (kill, redis of n1): group main: 1 acknowledged writes were lost"},
+			"fault 1 (kill, redis of n1): group main: 1 acknowledged write was lost"},
 		{"a write is lost on one replica", func(h *History) { h.without("n3", "plain", 20*time.Second, 150) },
-			func(_, fault Found) bool { return fault.Lost == 1 }, "1 acknowledged writes were lost"},
+			func(_, fault Found) bool { return fault.Lost == 1 }, "1 acknowledged write was lost"},
 		{"a write that was there is gone later", func(h *History) { h.without("", "plain", 20*time.Second, 3, 4) },
 			func(calm, fault Found) bool { return fault.Lost == 2 && calm.Lost == 0 }, "2 acknowledged writes were lost"},
 		{"a write is lost before any fault", func(h *History) { h.without("", "plain", 0, 3) },
@@ -49,14 +49,14 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 		{"a write that every replica had is lost", func(h *History) {
 			h.Faults[0].Claims[0].Lost = Unclaimed
 			h.without("", "wait", 20*time.Second, 99)
-		}, func(_, fault Found) bool { return fault.LostWaited == 1 && fault.Lost == 1 }, "1 writes confirmed by every replica (WAIT) were lost"},
+		}, func(_, fault Found) bool { return fault.LostWaited == 1 && fault.Lost == 1 }, "1 write confirmed by every replica (WAIT) was lost"},
 		{"everything is gone", func(h *History) {
 			for i := range h.Groups[0].Kept {
 				h.Groups[0].Kept[i].Spans = nil
 			}
 		}, func(calm, fault Found) bool { return calm.Lost == 100 && fault.Lost > 300 }, "acknowledged writes were lost"},
 		{"a write is there twice", func(h *History) { h.Groups[0].Kept[1].Twice = []int{7} },
-			func(_, fault Found) bool { return fault.Twice == 1 }, "1 writes were duplicated"},
+			func(_, fault Found) bool { return fault.Twice == 1 }, "1 write was duplicated"},
 		{"two masters take writes", func(h *History) {
 			h.Groups[0].Probes[2] = Probe{Node: "n1", From: 13 * time.Second, To: 14 * time.Second}
 		},
@@ -86,9 +86,9 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 			h.Faults[0].Claims[0].Lost = Unclaimed
 		}, func(_, fault Found) bool { return fault.Isolated == 1501*ms && fault.Lost == 1 }, "accepted writes for 1501 ms"},
 		{"a write's password is refused", func(h *History) { h.Groups[0].Writes[105].Class = Credentials },
-			func(_, fault Found) bool { return fault.Credentials == 1 }, "1 logins were refused"},
+			func(_, fault Found) bool { return fault.Credentials == 1 }, "1 login was refused"},
 		{"a read's password is refused", func(h *History) { h.Groups[0].Reads[0].Class = Credentials },
-			func(calm, _ Found) bool { return calm.Credentials == 1 }, "before the first fault: group main: 1 logins were refused"},
+			func(calm, _ Found) bool { return calm.Credentials == 1 }, "before the first fault: group main: 1 login was refused"},
 		{"a probe's password is refused", func(h *History) { h.Groups[0].Probes[1].Class = Credentials },
 			func(_, fault Found) bool { return fault.Credentials == 10 }, "10 logins were refused"},
 		{"a unit is restarted that the fault does not touch", func(h *History) { rerun(h, "n1", "sentinel", 15*time.Second) },

@@ -42,11 +42,11 @@ func TestProxied(t *testing.T) {
 		message string
 	}{
 		"nothing":                   {func(*Group, *Fault) {}, ""},
-		"a write is there twice":    {func(g *Group, _ *Fault) { g.Kept[0].Twice = []int{7} }, "1 writes through a proxy were duplicated"},
-		"a write is lost":           {func(g *Group, _ *Fault) { g.Kept[0].Spans[0][0] = 1 }, "1 writes through a proxy were lost"},
+		"a write is there twice":    {func(g *Group, _ *Fault) { g.Kept[0].Twice = []int{7} }, "1 write through a proxy was duplicated"},
+		"a write is lost":           {func(g *Group, _ *Fault) { g.Kept[0].Spans[0][0] = 1 }, "1 write through a proxy was lost"},
 		"one is lost that may be":   {func(g *Group, f *Fault) { g.Kept[0].Spans[0][0], f.Claims[0].Lost = 1, Unclaimed }, ""},
 		"one that was waited for":   {func(g *Group, f *Fault) { g.Kept[1].Spans[0][0], f.Claims[0].Lost = 1, Unclaimed }, "confirmed by every replica"},
-		"an error":                  {func(g *Group, _ *Fault) { g.Writes[100].Class = InDoubt }, "1 writes through a proxy failed"},
+		"an error":                  {func(g *Group, _ *Fault) { g.Writes[100].Class = InDoubt }, "1 write through a proxy failed"},
 		"an error before any fault": {func(g *Group, _ *Fault) { g.Writes[3].Class = Broken }, "before the first fault"},
 		"an error that may be":      {func(g *Group, f *Fault) { g.Writes[100].Class, f.Claims[0].Unnoticed = InDoubt, false }, ""},
 		"its proxy was taken":       {func(g *Group, f *Fault) { g.Writes[100].Class, f.Takes = Broken, []string{"n1"} }, ""},

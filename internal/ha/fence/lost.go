@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // LostData holds an empty instance while other servers may have its data (promise no-empty-master,
@@ -17,7 +18,8 @@ func LostData(c Case) (Decision, bool) {
 		switch {
 		case s.Answered && s.Keys > 0 && !s.OnlyProbe:
 			return Hold("no-empty-master", fmt.Sprintf(
-				"its data is missing, and %s still has %d keys: waiting for another server to become master", s.Addr, s.Keys)), true
+				"its data is missing, and %s still has %s: waiting for another server to become master",
+				s.Addr, text.Count(int(s.Keys), "key"))), true
 		case s.Answered && s.Loading:
 			return Hold("no-empty-master", fmt.Sprintf(
 				"its data is missing, and %s may still have it: waiting for that server to finish loading", s.Addr)), true

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 const (
@@ -157,7 +158,8 @@ func (c Case) lostData(up Server) string {
 		return ""
 	}
 	if more, found := all.Any(func(s Server) bool { return 2*up.Keys < s.Keys }); found {
-		return fmt.Sprintf("%s at the other site has %d keys from a different replication history, and %s here has %d", up.Addr, up.Keys, more.Node, more.Keys)
+		return fmt.Sprintf("%s at the other site has %s from a different replication history, and %s here has %d",
+			up.Addr, text.Count(int(up.Keys), "key"), more.Node, more.Keys)
 	}
 	return ""
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Promotion is the predicted outcome of promoting a site.
@@ -68,7 +69,8 @@ func Promote(is fleet.Site, own, others Servers) (p Promotion, err error) {
 	}
 	master, serves := others.Any(func(s Server) bool { return s.Master })
 	p.Planned = serves && master.Mark != Mark{} && master.ReplID == best.ReplID && ready.has(Case{Own: own, Others: others}.Fed)
-	p.Message = fmt.Sprintf("%s is the most up to date, at offset %d with %d keys, and %s. ", p.Node, p.Offset, p.Keys, linkText)
+	p.Message = fmt.Sprintf("%s is the most up to date, at offset %d with %s, and %s. ",
+		p.Node, p.Offset, text.Count(int(p.Keys), "key"), linkText)
 	switch {
 	case p.Planned:
 		p.Message = fmt.Sprintf("Nothing is lost. The other site's master is %d bytes ahead of %s; the promotion stops it first and waits "+
@@ -135,7 +137,8 @@ func Demote(is fleet.Site, own, others Servers) (d Demotion, err error) {
 			unknown = fmt.Sprintf("%s is not reporting its data. ", s.Node)
 		case master.Continues(s.SiteData), s.Keys == 0 && s.ReplID != master.ReplID2:
 		case s.ReplID != master.ReplID2:
-			unknown = fmt.Sprintf("%s has %d keys whose replication history cannot be compared, as happens after a restart; the other site has %d. ", s.Node, s.Keys, master.Keys)
+			unknown = fmt.Sprintf("%s has %s whose replication history cannot be compared, as happens after a restart; the other site has %d. ",
+				s.Node, text.Count(int(s.Keys), "key"), master.Keys)
 		case n > past:
 			past, holds = n, fmt.Sprintf("%s has %d bytes written after the sites diverged at offset %d, which the other site never received. ", s.Node, n, master.SecondOffset-1)
 		}

@@ -129,7 +129,7 @@ func TestNext(t *testing.T) {
 		"then it reconnects":           {1, lagging(synced(1000, true)), "park|catching up"},
 		"without saving its data":      {1, lagging(synced(1300, false)), "|catching up"},
 		"and is attached":              {1, lagging(synced(1100, false)), "attach n1|"},
-		"no stop right after a change": {0, func(c *Case) { each(c.Own, parked); each(c.Others, history("b", 1)); c.Same = 0 }, "|h2:6379 at the other site has 1 keys"},
+		"no stop right after a change": {0, func(c *Case) { each(c.Own, parked); each(c.Others, history("b", 1)); c.Same = 0 }, "|h2:6379 at the other site has 1 key from"},
 		"the chosen one comes late":    {0, func(c *Case) { c.promoted(); master(&c.Own[1]) }, "attach n2|"},
 		"it has lost its data":         {0, func(c *Case) { c.promoted(); c.Own[0].Keys, c.Own[0].Silent = 0, -1 }, "|it was chosen"},
 		"or the last of it":            {0, func(c *Case) { c.promoted(); c.Own[0].Offset, c.Own[0].Silent = 900, -1 }, "|it was chosen"},

@@ -179,7 +179,8 @@ func RestorePlan(w io.Writer, group string, p restore.Plan, now time.Time) {
 		fmt.Fprintf(w, "  %s that the group lacks would be restored, unless expired\n", keys(missing))
 	}
 	if p.Writes > 0 {
-		fmt.Fprintf(w, "  warning: clients are writing to the group (%d changes just now); --overwrite can lose their writes\n", p.Writes)
+		fmt.Fprintf(w, "  warning: clients are writing to the group (%s just now); --overwrite can lose their writes\n",
+			text.Count(int(p.Writes), "change"))
 	}
 }
 

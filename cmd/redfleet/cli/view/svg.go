@@ -8,10 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jedib0t/go-pretty/v6/text"
+	pretty "github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // Dimensions in pixels. Nodes are columns and shards are rows, so no arrow crosses a box.
@@ -61,7 +62,7 @@ func rowsOf(a fleet.Assessment) (rows [][]box) {
 		var row []box
 		of, detail := "", ""
 		if shard.Shard > 0 {
-			of, detail = fmt.Sprintf("shard %d ", shard.Shard), fmt.Sprintf("%d slots", shard.Slots.Count())
+			of, detail = fmt.Sprintf("shard %d ", shard.Shard), text.Count(shard.Slots.Count(), "slot")
 		}
 		if m := shard.Master; m != nil {
 			row = append(row, box{m.Node, fmt.Sprintf("%smaster :%d", of, m.Addr.Port), cmp.Or(detail, m.Addr.Host), true, true})
@@ -104,7 +105,7 @@ func (d *drawing) line(style, words string) {
 
 func (d *drawing) group(fleetName string, a fleet.Assessment) {
 	d.line(` font-size="16" font-weight="bold"`, fmt.Sprintf("%s/%s: %s", fleetName, a.Name, a.State))
-	for words := range strings.Lines(text.WrapSoft(a.Reason, (d.width-2*svgMargin)/svgLetter)) {
+	for words := range strings.Lines(pretty.WrapSoft(a.Reason, (d.width-2*svgMargin)/svgLetter)) {
 		d.line(` fill="#444"`, words)
 	}
 	d.y += svgLine
@@ -113,7 +114,7 @@ func (d *drawing) group(fleetName string, a fleet.Assessment) {
 	for i, node := range machines {
 		x := svgMargin + i*svgColumn
 		fmt.Fprintf(d, "<rect x=\"%d\" y=\"%d\" width=\"%d\" height=\"%d\" rx=\"8\" fill=\"#f1f3f5\"/>\n", x, d.y, svgColumn-8, high)
-		d.text(x+8, d.y+svgLine, ` font-weight="bold"`, text.Snip(node, svgBoxWidth/svgLetter, "…"))
+		d.text(x+8, d.y+svgLine, ` font-weight="bold"`, pretty.Snip(node, svgBoxWidth/svgLetter, "…"))
 	}
 	for i, row := range rows {
 		d.row(row, machines, d.y+2*svgLine+i*svgRow)
@@ -135,7 +136,7 @@ func (d *drawing) row(row []box, machines []string, y int) {
 		}
 		fmt.Fprintf(d, "<rect x=\"%d\" y=\"%d\" width=\"%d\" height=\"%d\" rx=\"5\" fill=\"%s\" stroke=\"%s\"%s/>\n", left(b), y, svgBoxWidth, svgBoxHigh, fill, ink, dashes)
 		d.text(left(b)+8, y+svgLine, fmt.Sprintf(` fill="%s" font-weight="bold"`, letters), b.title)
-		d.text(left(b)+8, y+2*svgLine, fmt.Sprintf(` fill="%s"`, letters), text.Snip(b.detail, svgBoxWidth/svgLetter, "…"))
+		d.text(left(b)+8, y+2*svgLine, fmt.Sprintf(` fill="%s"`, letters), pretty.Snip(b.detail, svgBoxWidth/svgLetter, "…"))
 		if row[0].master && !b.master {
 			fmt.Fprintf(d, "<path d=\"M%d %dv16H%dv-16\" fill=\"none\" stroke=\"#555\"%s marker-end=\"url(#to)\"/>\n", left(row[0])+svgBoxWidth/2, y+svgBoxHigh, left(b)+svgBoxWidth/2, dashes)
 		}

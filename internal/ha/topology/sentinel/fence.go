@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fence"
+	"github.com/redfleet/redfleet/internal/text"
 )
 
 // youngMargin is subtracted from down-after when relying on a sentinel's short uptime. It covers
@@ -68,7 +69,8 @@ func decideForming(c fence.Case, answered int) fence.Decision {
 	if d, held := holdIfReplaced(c); held && c.Self.NoRole {
 		return d
 	}
-	reason := fmt.Sprintf("the group is forming with %s as its master; %d sentinels responded", c.Seed.Master, answered)
+	reason := fmt.Sprintf("the group is forming with %s as its master; %s responded",
+		c.Seed.Master, text.Count(answered, "sentinel"))
 	elected := c.Seed.Master == c.Self.Addr
 	switch {
 	case elected && c.Self.Follows != (fleet.Addr{}):
