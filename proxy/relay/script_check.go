@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/format/resp"
 	"github.com/redfleet/redfleet/proxy/luascan"
@@ -17,13 +18,21 @@ import (
 // maxFunctions bounds checkedScripts.functions, where each entry has a copy of its library.
 const maxFunctions = 256
 
+// recheckAfter is how long a function with keys stays allowed. Reading the libraries before each call would halve the speed.
+const recheckAfter = 10 * time.Second
+
 // checkedScripts is what a relay keeps between such checks.
 type checkedScripts struct {
 	// wanted has the hashes that were refused because the relay lacks their source.
 	wanted map[scriptHash]bool
 	// functions has the last result for each function, by its registered name.
 	functions map[string]checkedFunction
+	// allowed has the time of the last check of each function with keys that was not refused.
+	allowed map[functionUse]time.Time
 }
+
+// functionUse includes the user, who may lack the permission to read the libraries.
+type functionUse struct{ user, name string }
 
 // checkedFunction is what a function calls in one version of its library.
 type checkedFunction struct {
@@ -42,26 +51,72 @@ func (s *session) checkScript(c call) (errText string, known bool) {
 	case "eval", "eval_ro", "evalsha", "evalsha_ro":
 		if lacksKey(c) {
 			calls, errText = s.scriptCalls(c)
-		} else if len(c.args) > 3 && !slices.ContainsFunc(c.args[3:], hasHashTag) {
+		} else if lacksHashTag(c) {
 			calls, errText = s.scriptCalls(c)
 			calls = calls.Direct() // most such scripts are harmless, and their data can look like a command
 		}
 	case "fcall", "fcall_ro":
-		if !lacksKey(c) {
-			break
-		}
-		if s.libraries == nil {
-			s.requestLibraries()
+		if calls, errText, known = s.checkFunction(c); !known {
 			return "", false
 		}
-		calls, errText = s.relay.checked.functionCalls(s.libraries, string(c.args[1]))
-		s.libraries = nil
+	case "function":
+		clear(s.relay.checked.allowed)
 	}
 	if name := calls.WholeDatabase(c.args[min(3, len(c.args)):]); name != "" {
 		errText = fmt.Sprintf("ERR redfleet proxy: this script calls %s, which would cover only one shard of the "+
 			"cluster; send %[1]s as a command, or declare a key with a hash tag to choose the shard", name)
 	}
 	return errText, true
+}
+
+// checkFunction examines the function of an FCALL. If known is false, it has requested the libraries.
+func (s *session) checkFunction(c call) (_ luascan.Calls, errText string, known bool) {
+	r, libraries := s.relay, s.libraries
+	s.libraries = nil
+	if !lacksKey(c) && !lacksHashTag(c) {
+		return luascan.Calls{}, "", true
+	}
+	use := functionUse{s.Login.User, string(c.args[1])}
+	if libraries == nil {
+		if !lacksKey(c) && r.checked.stillAllowed(use, r.now) {
+			return luascan.Calls{}, "", true
+		}
+		s.requestLibraries(r.slotOf(c))
+		return luascan.Calls{}, "", false
+	}
+	calls, errText := r.checked.functionCalls(libraries, use.name)
+	if lacksKey(c) {
+		return calls, errText, true
+	}
+	// Most functions with keys are harmless, so one that cannot be read may run.
+	r.checked.setAllowed(use, calls.Direct().WholeDatabase(nil) == "", r.now)
+	return calls.Direct(), "", true
+}
+
+// stillAllowed reports whether a function needs no check now. Only one of many callers is told to repeat a check.
+func (cs *checkedScripts) stillAllowed(use functionUse, now time.Time) bool {
+	last, allowed := cs.allowed[use]
+	if allowed && now.Sub(last) >= recheckAfter {
+		cs.allowed[use] = now
+		return false
+	}
+	return allowed
+}
+
+func (cs *checkedScripts) setAllowed(use functionUse, allowed bool, now time.Time) {
+	if !allowed {
+		delete(cs.allowed, use)
+		return
+	}
+	if len(cs.allowed) == 0 || len(cs.allowed) >= maxScripts {
+		cs.allowed = map[functionUse]time.Time{}
+	}
+	cs.allowed[use] = now
+}
+
+// lacksHashTag reports whether a script call has keys or arguments, none of which has a hash tag.
+func lacksHashTag(c call) bool {
+	return len(c.args) > 3 && !slices.ContainsFunc(c.args[3:], hasHashTag)
 }
 
 func hasHashTag(arg []byte) bool {
@@ -127,10 +182,10 @@ func (r *Relay) hideWantedScripts(c call) call {
 	return call{c.name, resp.Command(args...), args}
 }
 
-// requestLibraries reads the functions before each call, with the client's own login. Any other connection can have
-// replaced them.
-func (s *session) requestLibraries() {
-	r := s.forward(resp.Command("FUNCTION", "LIST", "WITHCODE"), anySlot, shared|repeatable|exclusive)
+// requestLibraries reads the functions of the server that will run a call, with the client's own login. Any other
+// connection can have replaced them.
+func (s *session) requestLibraries(slot int) {
+	r := s.forward(resp.Command("FUNCTION", "LIST", "WITHCODE"), slot, shared|repeatable|exclusive)
 	r.finish = func(reply []byte) []byte {
 		s.libraries = bytes.Clone(reply)
 		s.markDirty()

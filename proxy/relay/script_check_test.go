@@ -2,6 +2,7 @@ package relay_test
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -62,7 +63,7 @@ func TestClusterRefusesFunctionThatSeesOneShard(t *testing.T) {
 		load("return 1")
 		c.Want("FCALL count 0", ":1")
 		load(listKeys)
-		c.Send("FCALL COUNT 0 *", "FCALL count 1 a *", "FCALL other 0", "FCALL none 0", "MULTI", "FCALL other 0", "EXEC",
+		c.Send("FCALL COUNT 0 *", "FCALL count 1 {a} x*", "FCALL other 0", "FCALL none 0", "MULTI", "FCALL other 0", "EXEC",
 			"MULTI", "FCALL count 0 *", "EXEC")
 		c.Gets(oneShard, ":0", ":7", "-ERR Function not found", "+OK", "+QUEUED", "[:7]", "+OK", oneShard, "-EXECABORT…")
 	}
@@ -72,4 +73,34 @@ func TestClusterRefusesFunctionThatSeesOneShard(t *testing.T) {
 	c := proxytest.Connect(t, r.Writes)
 	c.Send("AUTH caller pw", "FCALL other 0", "FCALL other 1 a")
 	c.Gets("+OK", "-NOPERM redfleet proxy: on a cluster, a function without keys…", ":7")
+}
+
+func TestClusterChecksFunctionWithKeys(t *testing.T) {
+	t.Parallel()
+	r, servers := newCluster(t)
+	c := r.client()
+	load := func(body string) {
+		t.Helper()
+		library := "#!lua name=lib\nredis.register_function('count', function(KEYS, ARGV) " + body + " end)"
+		c.Want(fmt.Sprintf("FUNCTION LOAD REPLACE %q", library), "lib")
+	}
+	c.Want("FCALL count 1 a *", "-ERR Function not found")
+	load(listKeys)
+	c.Send("FCALL count 1 a *", "MULTI", "FCALL count 1 a *", "EXEC")
+	c.Gets(oneShard, "+OK", oneShard, "-EXECABORT…")
+
+	load("return 1")
+	for _, s := range servers {
+		s.Do("CONFIG", "RESETSTAT")
+	}
+	for range 20 {
+		c.Want("FCALL count 1 a *", ":1")
+	}
+	var lists []string
+	for _, s := range servers {
+		lists = append(lists, regexp.MustCompile(`function\|list:calls=\d+`).FindAllString(fmt.Sprint(s.Do("INFO", "commandstats")), -1)...)
+	}
+	if got := strings.Join(lists, " "); got != "function|list:calls=1" && got != "function|list:calls=2" { // on a stalled host
+		t.Errorf("20 calls caused %s", got)
+	}
 }
