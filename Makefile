@@ -146,7 +146,7 @@ OPERATOR_TESTS := go -C kubernetes test -count=1 -p 1 -timeout 30m -tags e2e ./s
 test-system: test-machines test-kubernetes-short
 
 test-machines: images
-	FAULTS=6 .ci/test/machines -marked ci
+	.ci/test/machines -marked ci
 
 test-kubernetes-short:
 	.ci/test/kubernetes -marked kubernetes

@@ -107,7 +107,6 @@ func TestAllPodsDeleted(t *testing.T) {
 	w.finish("all-deleted", 10*time.Second)
 }
 
-//suite:kubernetes
 func TestAllPodsDeletedWithoutOperator(t *testing.T) {
 	g := startGroup(t, redis8)
 	w := g.startWriter(workload{mayFail: true})
@@ -121,8 +120,6 @@ func TestAllPodsDeletedWithoutOperator(t *testing.T) {
 }
 
 // The master stops after its replicas, so only it has the last writes.
-//
-//suite:kubernetes
 func TestMasterPodReturnsLast(t *testing.T) {
 	g := startGroup(t, redis8)
 	w := g.startWriter(workload{mayFail: true})

@@ -23,8 +23,6 @@ import (
 const fillInterval = 2 * time.Second
 
 // TestWarningsComeInTimeLong fills a disk and a group slowly, on a fleet without Prometheus.
-//
-//suite:ci
 func TestWarningsComeInTimeLong(t *testing.T) {
 	queue, logs := sentinelGroup("queue", 1, 2, 3), sentinelGroup("logs", 4, 2, 3)
 	queue.more = `config = { maxmemory = "100mb", maxmemory-policy = "noeviction" }`

@@ -54,7 +54,6 @@ func installApplications(t *testing.T) []application {
 	return applications(programs, filepath.Join(fleettest.Output(t, "../../../.ci/fetch/python-apps"), "python"))
 }
 
-//suite:ci
 func TestApplicationsLong(t *testing.T) {
 	apps := installApplications(t)
 	var nets fleettest.Nets

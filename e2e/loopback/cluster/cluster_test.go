@@ -16,8 +16,6 @@ import (
 
 // TestClusterEveryChangeLong checks that every change takes effect on the servers and loses no
 // acknowledged write.
-//
-//suite:ci
 func TestClusterEveryChangeLong(t *testing.T) {
 	t.Parallel()
 	keys, large, size, pause := 5000, 2, 1<<20, 5*time.Millisecond

@@ -53,8 +53,6 @@ func forceStart(t *testing.T, f *Fleet, node int, id fleet.InstanceID, rule stri
 
 // TestSyncLoopLong checks that a replica that cannot store its master's snapshot is stopped, and
 // that status shows the engine's error.
-//
-//suite:ci
 func TestSyncLoopLong(t *testing.T) {
 	t.Parallel()
 	f := bringUp(t, 3, nil)

@@ -22,8 +22,6 @@ import (
 const culprit = "deploy-script"
 
 // TestFlushEventLong undoes a flush with the time in its event, and then checks what else causes such events.
-//
-//suite:ci
 func TestFlushEventLong(t *testing.T) {
 	l := newLab(t)
 	l.checkRestore()

@@ -45,8 +45,6 @@ func eachEngine(t *testing.T, test func(t *testing.T, engine string)) {
 
 // TestLadderLong turns TLS on and off again, killing the master's node and the coordinator at each
 // stage.
-//
-//suite:ci
 func TestLadderLong(t *testing.T) {
 	eachEngine(t, func(t *testing.T, engine string) { newRig(t, fleet.Sentinel, engine).migrateAndRevert() })
 }

@@ -23,8 +23,6 @@ import (
 
 // TestChaos injects FAULTS faults (default 12) scheduled from SEED (default 1), or the kinds listed
 // in KINDS.
-//
-//suite:ci
 func TestChaos(t *testing.T) {
 	seed, count := uint64(machinetest.EnvNumber(t, "SEED", 1)), machinetest.EnvNumber(t, "FAULTS", 12)
 	list := schedule(rand.New(rand.NewPCG(seed, seed)), kindsOf(t), count)

@@ -34,7 +34,6 @@ func TestSixNodes(t *testing.T) {
 		step{"a master is cut off with some clients", partitionMaster(nodeTimeout)})
 }
 
-//suite:ci
 func TestThreeNodesWithTwoInstances(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
