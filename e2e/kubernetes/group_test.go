@@ -146,12 +146,30 @@ func (g *group) members() (names []string) {
 // options returns the options of a client of a Service. The client hides no failure by retrying.
 func (g *group) options(service string) *goredis.Options {
 	g.t.Helper()
-	return &goredis.Options{
-		Addr:   net.JoinHostPort(g.kubectl("get service/%s --output=jsonpath={.spec.clusterIP}", service), "6379"),
-		Dialer: cluster.Dialer(g.clientNode), Password: g.secret("password"),
-		DialTimeout: time.Second, ReadTimeout: 20 * time.Second, MaxRetries: -1, DialerRetries: 1,
-		PoolSize: 10000, // after this many dial errors, go-redis dials only once a second
+	return g.optionsOfEach(service)[0]
+}
+
+// optionsOfEach is options for several Services. It runs kubectl once, because that takes CPU from the cluster.
+func (g *group) optionsOfEach(services ...string) (all []*goredis.Options) {
+	g.t.Helper()
+	if len(services) == 0 {
+		return nil
 	}
+	const fields = `{.items[*].spec.clusterIP}{"\t"}{.items[0].data.password}`
+	values := strings.Fields(g.kubectl("get secret/shop service/%s --output=jsonpath=%s", strings.Join(services, " service/"), fields))
+	if len(values) != len(services)+1 {
+		g.t.Fatalf("want the addresses of %v and a password, got %d values", services, len(values))
+	}
+	password, err := base64.StdEncoding.DecodeString(values[len(services)])
+	errtest.Must(g.t, err)
+	for _, host := range values[:len(services)] {
+		all = append(all, &goredis.Options{
+			Addr: net.JoinHostPort(host, "6379"), Dialer: cluster.Dialer(g.clientNode), Password: string(password),
+			DialTimeout: time.Second, ReadTimeout: 20 * time.Second, MaxRetries: -1, DialerRetries: 1,
+			PoolSize: 10000, // after this many dial errors, go-redis dials only once a second
+		})
+	}
+	return all
 }
 
 func (g *group) connect(options *goredis.Options) *goredis.Client {
@@ -170,8 +188,9 @@ func (g *group) disconnect() {
 
 // masters asks every server for its role. It fails unless each replica is in sync.
 func (g *group) masters() (masters []string, err error) {
-	for _, member := range g.members() {
-		options := g.options(member)
+	members := g.members()
+	for i, options := range g.optionsOfEach(members...) {
+		member := members[i]
 		options.ReadTimeout = 3 * time.Second
 		client := goredis.NewClient(options)
 		info, err := client.Info(g.t.Context(), "replication").Result()
