@@ -1,6 +1,7 @@
 package redis_test
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"net"
@@ -408,8 +409,12 @@ func TestDownloadingClientIsNoReplica(t *testing.T) {
 	client, err := net.Dial("tcp", master.addr.String())
 	errtest.Must(t, err)
 	defer client.Close()
-	_, err = fmt.Fprintf(client, "AUTH %s\r\nSYNC\r\n", password)
-	errtest.Must(t, err)
+	for _, command := range []string{"AUTH " + password, "SYNC"} {
+		_, err = fmt.Fprint(client, command, "\r\n")
+		errtest.Must(t, err)
+		_, err = bufio.NewReader(client).ReadString('\n')
+		errtest.Must(t, err)
+	}
 	s := sentinel(t, 1, master.addr)
 	waittest.For(t, waittest.Limit, "the sentinel has recorded the client", func() bool {
 		text, _ := os.ReadFile(s.conf())
