@@ -21,7 +21,8 @@ const (
 
 // Sample is one observation of a server.
 type Sample struct {
-	// Stage is empty if no work is visible. The server is then Healthy, Silent, or down or disconnected.
+	// Stage is empty if no work is visible. The server is then Healthy, Silent, or down or disconnected. A server that
+	// saves in the background is Healthy too.
 	Stage           fleet.WorkStage
 	Healthy, Silent bool
 	// Done and Total give the completed share if Total is positive. Bytes is the completed amount, if known.
@@ -100,7 +101,7 @@ func (t *Tracker) describe(now time.Time) *fleet.Progress {
 		return p
 	}
 	p.Percent = new(int(min(100*s.Done/s.Total, 99)))
-	if gained := s.Done - t.first.Done; gained > 0 && t.Moving(now) {
+	if gained := s.Done - t.first.Done; gained > 0 && (s.Healthy || t.Moving(now)) {
 		p.LeftS = int(math.Ceil(now.Sub(t.firstAt).Seconds() * float64(max(s.Total-s.Done, 0)) / float64(gained)))
 	}
 	return p

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 )
 
 type clocked struct {
@@ -61,5 +62,21 @@ func TestOnlyAFurtherAttemptAdvances(t *testing.T) {
 		if got := c.load(attempt.percent); got != attempt.advances {
 			t.Errorf("attempt %d: advanced=%t", i, got)
 		}
+	}
+}
+
+func TestABackgroundSaveIsShownButExtendsNoDeadline(t *testing.T) {
+	var c clocked
+	info := redis.Info{Snapshot: true}
+	for done := range int64(8) {
+		info.Forked = redis.Portion{Done: done + 1, Total: 100}
+		c.repeat(1, sampleBackground(&info))
+	}
+	if got := c.Shown.String(); got != "saving its data: 8%, about 1m32s left in this stage" || !c.AdvancedAt.IsZero() || c.Moving(c.now) {
+		t.Errorf("%q, advanced at %s", got, c.AdvancedAt)
+	}
+	info.Replicas = []redis.Replica{{State: "wait_bgsave"}}
+	if c.repeat(1, sampleBackground(&info)); c.Shown != nil {
+		t.Errorf("the snapshot for a full sync is shown as %s", c.Shown)
 	}
 }

@@ -111,9 +111,27 @@ func sampleWork(dir string, s observe.Seen, source syncSource) Sample {
 		return sample(fleet.WorkSyncWait, redis.Portion{}, source.forked)
 	case i.AOFRewrite && s.Facts.Memory.AOFWasOff:
 		return sample(fleet.WorkAOF, redis.Portion{Done: saving.Rewrite(dir)}, i.Forked)
+	case s.Facts.Unit.Stopping || i.Role != fleet.RoleMaster && !i.LinkUp:
+		return Sample{}
 	default:
-		return Sample{Healthy: !s.Facts.Unit.Stopping && (i.Role == fleet.RoleMaster || i.LinkUp)}
+		return sampleBackground(i)
 	}
+}
+
+// sampleBackground returns what a healthy server is writing in a child process. That has no position, so it extends no
+// deadline. The snapshot for a full sync is shown at the replica.
+func sampleBackground(i *redis.Info) Sample {
+	s := Sample{Healthy: true}
+	switch syncs := func(r redis.Replica) bool { return r.State != redis.Online }; {
+	case i.Snapshot && !slices.ContainsFunc(i.Replicas, syncs):
+		s.Stage = fleet.WorkSaving
+	case i.AOFRewrite && !i.Snapshot:
+		s.Stage = fleet.WorkAOF
+	default:
+		return s
+	}
+	s.Done, s.Total = i.Forked.Done, i.Forked.Total
+	return s
 }
 
 // AddTo adds a server's progress to its report.

@@ -63,3 +63,19 @@ func TestSlotMoveHasAProgressBarLong(t *testing.T) {
 	s.Await("!" + pagetest.Has("[data-operation]"))
 	s.checkNoOutage()
 }
+
+// TestSaveHasAProgressBarLong checks the bar and the status of a master that saves in the background.
+func TestSaveHasAProgressBarLong(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	master := s.group("main").Master.Addr
+	s.do(master, "EVAL", "for i = 1, 20000 do redis.call('set', i, i) end return 1", 0)
+	s.do(master, "CONFIG", "SET", "rdb-key-save-delay", 700)
+	s.do(master, "BGSAVE")
+	s.Go("#/group/main")
+	s.awaitBar(fleet.WorkSaving, "Saving its data")
+	if status := s.Run("status"); !strings.Contains(status, "saving its data: ") || s.group("main").State != fleet.GroupServing {
+		t.Errorf("during the save:\n%s", status)
+	}
+	s.Await("!" + pagetest.Has("[data-progress]"))
+}
