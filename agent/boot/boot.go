@@ -153,7 +153,7 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 			o.OnHeld(*held)
 		}
 		last = *held
-		if ready == nil { // otherwise the start is already recorded
+		if ready == nil && held.Rule != ruleRunning { // otherwise the start is already recorded
 			if err := n.noteDown(ctx, effects); err != nil {
 				return Start{}, errors.Join(held, err)
 			}
@@ -197,6 +197,11 @@ func (n nodeState) decide(ctx context.Context, observer *observe.Observer) (rule
 	seen := observer.Observe(ctx, n.instance, n.password)
 	seen.Facts.NoAgent = seen.Facts.Memory.Final != converge.FinalState{} && !agentRuns(ctx, observer.Network, n.config.HTTP)
 	id := n.instance.ID
+	if seen.Facts.PortOwner != "" {
+		if process := observer.RunningServer(n.instance); process != "" {
+			return ruledStep{}, &Held{Instance: id, Rule: ruleRunning, Reason: "its server is already running as " + process}
+		}
+	}
 	out := converge.Plan(n.goal, converge.Facts{
 		Now: time.Now(), Instances: map[fleet.InstanceID]converge.Instance{id: seen.Facts},
 	})
@@ -219,6 +224,9 @@ func (n nodeState) decide(ctx context.Context, observer *observe.Observer) (rule
 
 // ruleRetired blocks an instance whose node left the group.
 const ruleRetired = "retired"
+
+// ruleRunning blocks a second start of a server, as when an operator runs the fence.
+const ruleRunning = "already-running"
 
 // ruleStale blocks a start whose observations are too old.
 const ruleStale = "stale-answers"

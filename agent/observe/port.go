@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -32,6 +33,17 @@ func (o *Observer) inspectPort(ctx context.Context, a fleet.Addr, dir string) (o
 func (o *Observer) portOwner(ctx context.Context, a fleet.Addr, dir string) string {
 	local, _, _ := o.listenAddrs(a)
 	return o.listener(ctx, local, dir)
+}
+
+// RunningServer names the instance's own process if that listens on its port, whether or not a supervisor knows it.
+func (o *Observer) RunningServer(g fleet.InstanceGoal) string {
+	local, _, _ := o.listenAddrs(g.Addr)
+	for _, at := range local {
+		if p, found := o.Network.Owner(at); found && p.RunsIn(apply.Dir(o.DataDir, g.ID)) {
+			return p.String()
+		}
+	}
+	return ""
 }
 
 // listenAddrs returns the local addresses at which connections to a arrive: a itself, or behind a NAT those of Bind.

@@ -92,7 +92,7 @@ func TestBootWhileTheServerRuns(t *testing.T) {
 	f := bringUp(t, 3, nil)
 	before := ReadFile(t, confFile(f, 1))
 	_, err := fenceOn(t, f, 1, 0)
-	wantHeld(t, err, "port-in-use")
+	wantHeld(t, err, "already-running")
 	if ReadFile(t, confFile(f, 1)) != before {
 		t.Error("the file of a running server was changed")
 	}

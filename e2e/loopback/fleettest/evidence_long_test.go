@@ -109,7 +109,7 @@ func (s *crashScenario) restartOldMaster() (asMaster bool) {
 		Config: s.AgentConfig(s.old), Instance: redisID, Wait: failoverTimeout,
 		OnHeld: func(h boot.Held) {
 			s.Logger("fence").Info(h.Error())
-			if h.Rule == "port-in-use" {
+			if h.Rule == "already-running" || h.Rule == "port-in-use" {
 				cancel(taken)
 			}
 		},
