@@ -23,6 +23,8 @@ type LoginRequest struct {
 	User     string `flag:"user" help:"log in as the ACL user <NAME> instead of default"`
 	Node     string `flag:"node" help:"connect to the instance on <NODE> instead of the master"`
 	Sentinel bool   `flag:"sentinel" help:"connect to a sentinel instead of a server"`
+	// AllShards is set if the client contacts the other shards of a cluster itself.
+	AllShards bool
 }
 
 // Login is what a client program needs to connect to one instance.
@@ -73,7 +75,7 @@ func FindLogin(ctx context.Context, s *admin.Session, r LoginRequest) (l Login, 
 		return l, err
 	}
 	s.AuditRead(ctx, r.Group)
-	if l.Cluster {
+	if l.Cluster && !r.AllShards {
 		noteOneShard(s, g.Records, r.Group, l.Addr)
 	}
 	// Before the main ports switch, only servers have TLS, and a cluster redirects to their plaintext ports.

@@ -89,7 +89,7 @@ func (v *view) instancesCheckFirst(missing []fleet.Check) []fleet.Check {
 // undrainHint returns a hint to undrain nodes when no replica is promotable.
 func (v *view) undrainHint() string {
 	drained := v.fleetState.DrainedIn(v.g.Name)
-	if len(drained) == 0 {
+	if len(drained) == 0 || v.g.IsSynchronous() { // its agents also promote a drained server
 		return ""
 	}
 	return "; a drained node cannot be promoted until you run redfleet undrain " + strings.Join(drained, ", ")

@@ -34,8 +34,8 @@ func ChecksIgnoredWhenStopping() []string {
 	}
 }
 
-// switchoverForStoppingMaster starts a switchover away from a master that systemd is stopping. The unit keeps serving
-// while `redfleet yield` waits for it.
+// switchoverForStoppingMaster starts a switchover away from a master that systemd or a container runtime is stopping.
+// The server keeps serving while `redfleet yield` waits for it.
 func switchoverForStoppingMaster(state fleet.State, o operation.Options) (operation.Step, bool) {
 	for _, g := range state.Spec.Spec.Groups {
 		if !topology.Has(g.Topology, fleet.KindSentinel) || state.Groups[g.Name].Phase != fleet.PhaseServing {
@@ -46,7 +46,7 @@ func switchoverForStoppingMaster(state fleet.State, o operation.Options) (operat
 			if !stopped || !hasUsableReplica(state, g.Name) || inUse(state, g.Name, node) {
 				continue
 			}
-			op := New(o.ID(), fleet.BySystemd+node+", which is to stop "+string(id), state.Now, g.Name)
+			op := New(o.ID(), "the shutdown of "+string(id)+" on "+node, state.Now, g.Name)
 			op.Code = fleet.CodeUnitStopping
 			op.Node = node
 			op.Within = fleet.Duration(yieldRecoveryTimeout)

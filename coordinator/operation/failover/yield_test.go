@@ -147,7 +147,7 @@ func TestYields(t *testing.T) {
 				t.Fatalf("%v: %+v", due, s)
 			}
 			if op := s.Operations[0]; op.ID != "own" || op.Kind != fleet.OperationFailover || op.Node != "n1" || !slices.Equal(op.Groups, []string{assesstest.Group}) ||
-				op.By != "systemd on n1, which is to stop redis-main-6379" || !slices.Contains(op.Force, "instances") || slices.Contains(op.Force, "failover") || op.Phase != fleet.OperationPending {
+				op.By != "the shutdown of redis-main-6379 on n1" || !slices.Contains(op.Force, "instances") || slices.Contains(op.Force, "failover") || op.Phase != fleet.OperationPending {
 				t.Errorf("%+v", op)
 			}
 		})

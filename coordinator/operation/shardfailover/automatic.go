@@ -102,7 +102,7 @@ func (c Cluster) forStoppingMaster() (fleet.Operation, bool) {
 		if !Owns(s) || !s.Master.Report.Unit.Stopping || s.Master.Report.Redis.Ending {
 			continue
 		}
-		op := New("", fleet.BySystemd+s.Master.Node+", which is to stop "+string(s.Master.Report.ID), c.state.Now, c.Spec.Name, s.Number)
+		op := New("", "the shutdown of "+string(s.Master.Report.ID)+" on "+s.Master.Node, c.state.Now, c.Spec.Name, s.Number)
 		op.Code = fleet.CodeUnitStopping
 		op.Node = s.Master.Node
 		op.Force = []string{fleet.ForceNoReturn}

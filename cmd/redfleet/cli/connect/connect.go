@@ -43,6 +43,7 @@ name given with --user is visible in the process list.`,
 			if len(args) > 0 && cmd.ArgsLenAtDash() != 0 {
 				request.Group, args = args[0], args[1:]
 			}
+			request.AllShards = slices.Contains(args, "--cluster")
 			conn.Begin("cli", nil)
 			login, err := connect.FindLogin(cmd.Context(), conn.Session(), request)
 			if err != nil {
