@@ -182,6 +182,19 @@ func (s *Session) DelegatingHolder() *rbac.Holder {
 	return d.holder
 }
 
+// RequireAdmin returns an error if the caller is known not to be an admin of the fleet. It is for the part of a command that
+// needs more than the command's own role. Without ACLs, only the API knows that a caller is not an admin.
+func (s *Session) RequireAdmin() error {
+	h := s.DelegatingHolder()
+	if s.Caller.Remote != nil {
+		h = &s.Caller.Remote.Holder
+	}
+	if h == nil || h.Fleet.Covers(rbac.Admin) {
+		return nil
+	}
+	return MissingRole(*h, s.Fleet, rbac.Command{Name: s.Command, Needs: rbac.Admin}, "", nil)
+}
+
 // NeedsFleetRole returns the error for a token whose role is limited to groups.
 func (s *Session) NeedsFleetRole(h rbac.Holder) error {
 	command, _ := rbac.Named(s.Command)

@@ -95,6 +95,7 @@ func (e *Editor) WriteIf(ctx context.Context, rec fleet.SpecRecord, checks []con
 		if why := e.Records.NeedsMaster(op); why != "" {
 			return errors.New("nothing was changed: " + why)
 		}
+		op.At = time.Now() // without the time at a prompt
 		request, err := records.Encode(op)
 		if err != nil {
 			return err

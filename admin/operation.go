@@ -27,6 +27,7 @@ func (s *Session) NewOperation(kind fleet.OperationKind, groups []string) fleet.
 
 // Submit creates an operation that does not change the spec, and returns it with its final ID.
 func (s *Session) Submit(ctx context.Context, op fleet.Operation) (fleet.Operation, error) {
+	op.At = time.Now() // without the time at a prompt
 	return s.SubmitWith(ctx, op, fleet.Submission{Request: &op}, func() error {
 		value, err := records.Encode(op)
 		if err == nil {

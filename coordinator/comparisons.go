@@ -48,8 +48,8 @@ func (all *comparisons) forgetUnneeded(state fleet.State) {
 	defer all.mu.Unlock()
 	maps.DeleteFunc(all.latest, func(_ string, c *comparison) bool {
 		op, found := state.Operations[c.request.Operation]
-		waits := found && op.Phase != fleet.OperationDone && !op.Halted && !op.Resumed && op.Paused == "" &&
-			!op.Skips(fleet.GateCopies)
+		paused := op.Paused != "" && op.AbortedBy == ""
+		waits := found && op.Phase != fleet.OperationDone && !op.Halted && !op.Resumed && !paused && !op.Skips(fleet.GateCopies)
 		if _, exists := state.Groups[c.request.Group]; exists && (waits || c.request.Operation == "") {
 			return false
 		}

@@ -196,8 +196,8 @@ func (a *adopter) adopt(ctx context.Context, found []adopt.Finding) error {
 	if a.All {
 		question = fmt.Sprintf("Adopt %s?", text.Count(len(found), "group"))
 	}
-	if a.Session.Confirm(ctx, a.Yes, question) != nil {
-		return errors.New("nothing was changed")
+	if err := a.Session.Confirm(ctx, a.Yes, question); err != nil {
+		return err
 	}
 	operations, err := a.addGroups(ctx, found)
 	if err != nil {

@@ -2,7 +2,6 @@ package data
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -76,7 +75,7 @@ func (a *adopter) leaveShared(ctx context.Context, l SharedSentinels) error {
 	case a.DryRun:
 		return nil
 	case a.Session.Confirm(ctx, a.Yes, question) != nil:
-		return errors.New("nothing was changed")
+		return admin.WithCode(admin.ExitPending, admin.ErrNotConfirmed)
 	}
 	agree := func(_ fleet.State, op fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
 		op.Agreed = a.Session.Caller.Name

@@ -107,6 +107,7 @@ func runDrain(ctx context.Context, s *admin.Session, state admin.State, kind fle
 			return fleet.Operation{}, err
 		}
 	}
+	noteRollouts(s, state.Records, kind, r.Node)
 	op := s.NewOperation(kind, nil)
 	op.Node, op.Skip, op.Within = r.Node, r.Skip, fleet.Duration(r.Deadline)
 	op.Extend, op.SkipGates = s.UsesDefault("deadline"), r.SkipGates
@@ -187,8 +188,8 @@ func NodeRemove(ctx context.Context, c *admin.Client, r NodeRemoveRequest, ui ad
 			strings.Join(p.Moves, ", "))
 	}
 	inspect.WarnOfEngineBugsOn(s, e.Records, r.Node)
-	if s.Confirm(ctx, r.Yes, "Continue?") != nil {
-		return nil, errors.New("nothing was changed")
+	if err := s.Confirm(ctx, r.Yes, "Continue?"); err != nil {
+		return nil, err
 	}
 	moves, err := switchoversOff(ctx, s, r, p.Moves)
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // OperationsRequest is the request of [Operations].
@@ -81,17 +82,29 @@ func Resume(ctx context.Context, c *admin.Client, r ResumeRequest, ui admin.UI) 
 		}))
 }
 
-// Abort cancels an operation that has not changed anything, and restores the previous spec. For an interrupted restore
-// or import, it dismisses the warning in the status.
+// Abort ends a restart before its next server. It cancels any other operation that has not changed anything, and restores
+// the previous spec. For an interrupted restore or import, it dismisses the warning in the status.
 func Abort(ctx context.Context, c *admin.Client, r OperationRequest, ui admin.UI) (_ *operation.Entry, err error) {
 	s := c.Begin("operations abort", ui)
 	defer s.End(&err)
-	return entryOf(abortOperation(ctx, s, r.ID))
+	s.AnyGroup = true
+	op, err := abortOperation(ctx, s, r.ID)
+	if err == nil && op.IsRestart() {
+		op, err = confirmAbort(ctx, s, op)
+	}
+	return entryOf(op, err)
 }
 
 func abortOperation(ctx context.Context, s *admin.Session, id string) (fleet.Operation, error) {
-	return ChangeOperation(ctx, s, id, "aborted", nil,
+	return ChangeOperation(ctx, s, id, "aborted", &fleet.Hold{Abort: true},
 		func(state fleet.State, op fleet.Operation) (fleet.Operation, *fleet.SpecRecord, error) {
+			if op.IsRestart() {
+				op, err := rollout.Abort(state, op, s.Caller.Name)
+				return op, nil, err
+			}
+			if err := s.RequireAdmin(); err != nil {
+				return op, nil, err
+			}
 			if op.Into != "" && string(op.Result) == fleetstatus.PartialData {
 				op.Result = []byte(fleetstatus.DismissedPartialData)
 				return op, nil, nil
@@ -99,6 +112,28 @@ func abortOperation(ctx context.Context, s *admin.Session, id string) (fleet.Ope
 			op, spec, err := kinds.All().Abort(state, op, s.Caller.Name)
 			return op, &spec, err
 		})
+}
+
+// abortPollInterval is the poll interval for the leader's response to an abort.
+const abortPollInterval = 500 * time.Millisecond
+
+// confirmAbort briefly waits for an aborted restart to end, and returns its state. A leader of an older release only pauses it.
+func confirmAbort(ctx context.Context, s *admin.Session, op fleet.Operation) (fleet.Operation, error) {
+	ctx, cancel := context.WithTimeout(ctx, admin.ResultTimeout)
+	defer cancel()
+	for {
+		if state, err := s.LoadOnce(ctx); err == nil && state.Records.Operations[op.ID].ID != "" {
+			op = state.Records.Operations[op.ID]
+		}
+		if admin.IsDone(op) || ctxtime.Sleep(ctx, abortPollInterval) != nil {
+			break
+		}
+	}
+	if operation.StateOf(op) == operation.Paused {
+		return op, fmt.Errorf("%s is only paused, because the leader runs an older release; "+
+			"upgrade the coordinators, and then abort it again", op.ID)
+	}
+	return op, nil
 }
 
 func entryOf(op fleet.Operation, err error) (*operation.Entry, error) {

@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/admin/inspect"
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/drain"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -46,17 +48,45 @@ func Restart(ctx context.Context, c *admin.Client, r RestartRequest, ui admin.UI
 		return nil, err
 	}
 	inspect.WarnOfEngineBugs(s, e.Records, groups...)
+	warnOfDrains(s, e.Records, groups, how)
 	op := s.NewOperation(fleet.OperationRollout, groups)
 	op.Rollout, op.Rollout.Again = how, true
 	question := fmt.Sprintf("Fleet %s: %s. Each master is switched over before it restarts. Continue?", s.Fleet, kinds.All().Describe(op))
 	if err := s.Confirm(ctx, r.Yes, question); err != nil {
 		return nil, err
 	}
+	op.At = time.Now()
 	submitted, err := s.SubmitWith(ctx, op, fleet.Submission{Request: &op}, func() error { return e.Write(ctx, e.Stored.Record, op) })
 	if err != nil {
 		return nil, err
 	}
 	return entryOf(s.Track(ctx, submitted, r.Waiting))
+}
+
+// warnOfDrains names the drained nodes that a restart of the groups has to wait for.
+func warnOfDrains(s *admin.Session, state fleet.State, groups []string, how fleet.Rollout) {
+	for _, node := range state.KnownNodes() {
+		if state.Drained(node) && runsAnyOf(state, node, groups) {
+			s.Progressf("warning: %s is drained, so the restart of its groups waits until you undrain it, and halts after %s", node, how.Deadline)
+		}
+	}
+}
+
+// noteRollouts names the rollouts that a node's drain holds up, or that its undrain lets continue.
+func noteRollouts(s *admin.Session, state fleet.State, kind fleet.OperationKind, node string) {
+	effect := "continues after the undrain"
+	if kind == fleet.OperationDrain {
+		effect = "will wait until you undrain " + node + ", and the drain waits for a server that is restarting"
+	}
+	for _, op := range operation.Open(state) {
+		if op.Kind == fleet.OperationRollout && op.Paused == "" && !op.Halted && runsAnyOf(state, node, op.Groups) {
+			s.Progressf("warning: the %s %s (operation %s)", kinds.All().Describe(op), effect, op.ID)
+		}
+	}
+}
+
+func runsAnyOf(state fleet.State, node string, groups []string) bool {
+	return slices.ContainsFunc(drain.GroupsOn(state, node), func(group string) bool { return slices.Contains(groups, group) })
 }
 
 // restartableGroups returns the named groups, or all if none is named. It fails if any cannot be

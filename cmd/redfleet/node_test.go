@@ -49,7 +49,7 @@ func TestNodeRemove(t *testing.T) {
 	s := newSite(t)
 	serve(t, s.client, "shop")
 	before := s.raw()
-	s.run("node", "remove", "n3").want(t, exitOther, "n1 n2 :26379, quorum 2", "nothing was changed") // not confirmed
+	s.run("node", "remove", "n3").want(t, exitPending, "n1 n2 :26379, quorum 2", "nothing was changed") // not confirmed
 	s.run("node", "remove", "n1", "--yes").want(t, exitOther, "", "is its master")
 	s.run("node", "remove", "n3", "--replace-with", "n4", "--yes").want(t, exitOther, "", "no agent is reporting from n4")
 	s.run("node", "remove", "n3", "-o", "json").want(t, exitUsage, "", "--yes")

@@ -145,3 +145,20 @@ func TestWhichOperation(t *testing.T) {
 	s.run("operations", "abort", "B").want(t, exitOther, "", "has already started")
 	s.run("operations", "pause", "B").want(t, exitGood, "paused: removal of n3 (B)", "")
 }
+
+// TestAbortOfARestartLeavesTheSpec checks that a change of the spec since the request survives.
+func TestAbortOfARestartLeavesTheSpec(t *testing.T) {
+	s := newSite(t)
+	serve(t, s.client, "shop")
+	before := s.spec()
+	was := before.Spec.Groups[0]
+	was.Config = fleet.Directives{"hz": {"77"}}
+	s.put(s.keys.Operation("A"), fleet.Operation{Format: fleet.Format, ID: "A", Kind: fleet.OperationRollout, Groups: []string{"main"},
+		Phase: fleet.OperationPending, Rollout: fleet.Rollout{Again: true}, Before: []fleet.GroupSpec{was}})
+	s.run("operations", "-o", "json").want(t, exitGood, `"state": "queued"`, "")
+	s.run("operations", "abort").want(t, exitGood, "aborted: rolling restart of main (A)", "")
+	s.run("operations", "--all").want(t, exitGood, "rolling restart of main: aborted", "")
+	if diff := cmp.Diff(before.Spec, s.spec().Spec); diff != "" {
+		t.Errorf("the spec has changed: %s", diff)
+	}
+}

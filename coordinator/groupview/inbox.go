@@ -212,16 +212,10 @@ func (p *Publisher) applyOperation(ctx context.Context, s submission, op fleet.O
 		}
 		op.Rotation.Sealed = sealed
 	}
-	if op.Kind == fleet.OperationRollout { // so that an admin can abort it
-		upon := operation.Upon(*s.state.Spec, *s.state.Spec, op)
-		if value, err := records.Encode(upon); err == nil && len(value) <= maxFleetSubmissionBytes {
-			op = upon
-		}
-	}
 	return p.writeOperation(s, op, 0, p.handlerFor(ctx))
 }
 
-// applyHold pauses or resumes an operation. It rereads the record, since the operation can advance
+// applyHold pauses, resumes or aborts an operation. It rereads the record, since the operation can advance
 // at any time.
 func (p *Publisher) applyHold(ctx context.Context, s submission) error {
 	unknown := refusal{errors.New("there is no such operation")}
@@ -238,10 +232,11 @@ func (p *Publisher) applyHold(ctx context.Context, s submission) error {
 		if err != nil {
 			return unknown
 		}
-		if op, err = withHold(s.inbox, op, *s.Hold, by); err != nil {
+		if op, err = withHold(s.state, s.inbox, op, *s.Hold, by); err != nil {
 			return refusal{err}
 		}
-		err = p.writeOperation(s, op, e.Index, p.handlerFor(ctx), kinds.All().Held(op, map[bool]string{false: "paused", true: "resumed"}[s.Hold.Resume], by, s.state.Now))
+		_, done := describeHold(*s.Hold)
+		err = p.writeOperation(s, op, e.Index, p.handlerFor(ctx), kinds.All().Held(op, done, by, s.state.Now))
 		if failedAt(err) != key || try == maxPerInbox {
 			return err
 		}

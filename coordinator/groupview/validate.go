@@ -156,8 +156,8 @@ func checkNoSharedOperation(state fleet.State, i fleet.Inbox) error {
 	return nil
 }
 
-// withHold returns op paused or resumed, if inbox i allows that.
-func withHold(i fleet.Inbox, op fleet.Operation, h fleet.Hold, by string) (fleet.Operation, error) {
+// withHold returns op paused, resumed or aborted, if inbox i allows that.
+func withHold(state fleet.State, i fleet.Inbox, op fleet.Operation, h fleet.Hold, by string) (fleet.Operation, error) {
 	ofFleet := op.Kind == fleet.OperationReplace || op.Kind == fleet.OperationRekey || op.Kind == fleet.OperationNodeKeys || op.Part != "" || op.Drill != ""
 	if i.Group != "" && (ofFleet || !slices.Equal(op.Groups, []string{i.Group})) {
 		return op, fmt.Errorf("operation %s is not limited to group %s, so this needs the role operator in the whole fleet", op.ID, i.Group)
@@ -167,6 +167,9 @@ func withHold(i fleet.Inbox, op fleet.Operation, h fleet.Hold, by string) (fleet
 	}
 	if by == "" { // an empty name would mean not paused
 		by = "an operator"
+	}
+	if h.Abort {
+		return rollout.Abort(state, op, by)
 	}
 	return kinds.All().Pause(op, by)
 }
@@ -225,12 +228,22 @@ func withClaims(a, claimed fleet.Audit) fleet.Audit {
 	return a
 }
 
+// describeHold returns the command that h stands for, and the word for its event.
+func describeHold(h fleet.Hold) (command, done string) {
+	switch {
+	case h.Resume:
+		return "operations resume", "resumed"
+	case h.Abort:
+		return "operations abort", "aborted"
+	}
+	return "operations pause", "paused"
+}
+
 func commandOf(ask fleet.Submission, op fleet.Operation) string {
 	switch {
-	case ask.Hold != nil && ask.Hold.Resume:
-		return "operations resume"
 	case ask.Hold != nil:
-		return "operations pause"
+		command, _ := describeHold(*ask.Hold)
+		return command
 	case ask.Settings != nil:
 		return "apply"
 	case op.Rotation.Sealed != "":

@@ -61,3 +61,16 @@ func TestAbortOfTheFirstGroup(t *testing.T) {
 		t.Errorf("%+v, %v", left, err)
 	}
 }
+
+func TestRevertIsAdvisedOnlyAfterAChange(t *testing.T) {
+	was := fleet.GroupSpec{Name: "g", Nodes: []string{"a", "b", "c"}}
+	changed := was
+	changed.Config = fleet.Directives{"io-threads": {"2"}}
+	op := fleet.Operation{Kind: fleet.OperationRollout, Before: []fleet.GroupSpec{was}}
+	for want, is := range map[bool]fleet.GroupSpec{false: was, true: changed} {
+		state := fleet.State{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{is}}.WithDefaults()}}
+		if advice := HaltAdvice(state, op); strings.Contains(advice, "spec revert") != want {
+			t.Errorf("changed=%t: %s", want, advice)
+		}
+	}
+}

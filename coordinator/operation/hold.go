@@ -3,6 +3,7 @@ package operation
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -10,12 +11,24 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
+// CheckOpen returns an error if op has finished or is being aborted.
+func CheckOpen(op fleet.Operation) error {
+	switch {
+	case op.Phase == fleet.OperationDone:
+		return fmt.Errorf("%s has already finished: %s", op.ID, op.OutcomeText())
+	case op.AbortedBy != "":
+		return fmt.Errorf("%s was aborted by %s, and ends once no server is restarting", op.ID, op.AbortedBy)
+	}
+	return nil
+}
+
 // Pause returns op marked as paused. Agents still carry out goals already issued. A brief operation
 // can be paused only before it starts.
 func (k Kinds) Pause(op fleet.Operation, by string) (fleet.Operation, error) {
+	if err := CheckOpen(op); err != nil {
+		return op, err
+	}
 	switch {
-	case op.Phase == fleet.OperationDone:
-		return op, fmt.Errorf("%s has already finished: %s", op.ID, op.OutcomeText())
 	case op.Into != "":
 		return op, k.runsInCommand(op)
 	case op.Paused != "":
@@ -35,10 +48,10 @@ func (k Kinds) runsInCommand(op fleet.Operation) error {
 
 // Resume returns op with its pause or halt cleared.
 func Resume(op fleet.Operation) (fleet.Operation, error) {
-	switch {
-	case op.Phase == fleet.OperationDone:
-		return op, fmt.Errorf("%s has already finished: %s", op.ID, op.OutcomeText())
-	case op.Paused == "" && !op.Halted:
+	if err := CheckOpen(op); err != nil {
+		return op, err
+	}
+	if op.Paused == "" && !op.Halted {
 		return op, fmt.Errorf("%s is not paused", op.ID)
 	}
 	op.Paused, op.Halted, op.Resumed = "", false, op.Halted
@@ -67,8 +80,7 @@ func (k Kinds) Abort(state fleet.State, op fleet.Operation, by string) (fleet.Op
 	case op.Halted && kind.KeepsSpec: // there is no spec to revert
 		return op, spec, fmt.Errorf("%s (%s) has already started and is %s", op.ID, k.Describe(op), op.Waits)
 	case op.Halted:
-		return op, spec, fmt.Errorf("%s (%s) has already started and is halted; roll back with redfleet spec revert, or continue with "+
-			"redfleet operations resume %s", op.ID, k.Describe(op), op.ID)
+		return op, spec, fmt.Errorf("%s (%s) has already started and is halted; %s %[1]s", op.ID, k.Describe(op), HaltAdvice(state, op))
 	case op.Paused != "" && (Begun(op) || hasChanged(state, op)):
 		return op, spec, fmt.Errorf("%s (%s) has already started; to complete it, run redfleet operations resume %s", op.ID, k.Describe(op), op.ID)
 	case k.isBrief(op) && (Begun(op) || hasChanged(state, op)):
@@ -92,6 +104,24 @@ func (k Kinds) Abort(state fleet.State, op fleet.Operation, by string) (fleet.Op
 	op.Aborted = true
 	s, _ := Finish(state, op, true, by+" aborted it before anything was changed")
 	return s.Operations[0], before, nil
+}
+
+// HaltAdvice returns the ways to go on after op has halted. It ends with the command that resumes op.
+func HaltAdvice(state fleet.State, op fleet.Operation) string {
+	const resume = "continue with redfleet operations resume"
+	switch {
+	case op.IsRestart():
+		return "end it with redfleet operations abort, or " + resume
+	case len(op.Before) > 0 && !slices.ContainsFunc(op.Before, func(was fleet.GroupSpec) bool { return specDiffers(state, was) }):
+		return resume // spec revert would undo an earlier change
+	}
+	return "roll back with redfleet spec revert, or " + resume
+}
+
+func specDiffers(state fleet.State, was fleet.GroupSpec) bool {
+	is, _ := state.Spec.Spec.Group(was.Name)
+	both := fleet.Spec{Groups: []fleet.GroupSpec{was, is}}.WithDefaults().Groups
+	return !reflect.DeepEqual(both[0], both[1])
 }
 
 // hasChanged reports whether op has modified a group. A multi-group operation does so before its phase

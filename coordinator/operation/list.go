@@ -18,6 +18,42 @@ type List struct {
 	Leader *string `json:"leader,omitempty"`
 }
 
+// State says whether an operation is making progress, or how it has ended.
+type State string
+
+// The states of an operation. The last three are final.
+const (
+	Queued   State = "queued"
+	Running  State = "running"
+	Paused   State = "paused"
+	Halted   State = "halted"
+	Aborting State = "aborting"
+	Complete State = "done"
+	Aborted  State = "aborted"
+	Refused  State = "refused"
+)
+
+// StateOf returns the state of op.
+func StateOf(op fleet.Operation) State {
+	switch {
+	case op.Aborted:
+		return Aborted
+	case op.Refused:
+		return Refused
+	case op.Phase == fleet.OperationDone:
+		return Complete
+	case op.AbortedBy != "":
+		return Aborting
+	case op.Halted:
+		return Halted
+	case op.Paused != "":
+		return Paused
+	case op.Queued, op.AwaitsUndrain != "", !Begun(op) && !op.Comparing():
+		return Queued
+	}
+	return Running
+}
+
 // Entry is one operation.
 type Entry struct {
 	ID   string              `json:"id"`
@@ -27,6 +63,11 @@ type Entry struct {
 	Groups []string  `json:"groups"`
 	By     string    `json:"by"`
 	At     time.Time `json:"at"`
+	// Restart is set for a rollout from `redfleet restart`, which can be aborted after it has started.
+	Restart bool `json:"restart,omitempty"`
+	// State is `queued`, `running`, `paused`, `halted` or `aborting`, and finally `done`, `aborted` or `refused`. An
+	// operation is also queued while it waits for another one or for an undrain.
+	State State `json:"state"`
 	// Phase is `made`, one of Phases, or `done`. Phases lists the phases of this kind of operation.
 	Phase  fleet.OperationPhase   `json:"phase"`
 	Phases []fleet.OperationPhase `json:"phases"`
@@ -62,7 +103,7 @@ func (k Kinds) Entry(op fleet.Operation) Entry {
 	kind, _ := k.Of(op.Kind)
 	e := Entry{ID: op.ID, Kind: op.Kind, What: k.Describe(op), Groups: append([]string{}, op.Groups...), By: op.By, At: op.At,
 		Phase: op.Phase, Phases: append([]fleet.OperationPhase{}, kind.Phases...), Since: op.Since, Paused: op.Paused, Waits: op.Waits, Halted: op.Halted, Windows: op.Windows,
-		Outcome: op.OutcomeText(), Refused: op.Refused}
+		Outcome: op.OutcomeText(), Refused: op.Refused, State: StateOf(op), Restart: op.IsRestart()}
 	if op.Into != "" {
 		e.Groups = []string{op.Into}
 	}

@@ -45,7 +45,7 @@ func (k Kinds) next(state fleet.State, op fleet.Operation, open []fleet.Operatio
 		return Finish(state, op, true, fmt.Sprintf("this coordinator does not support phase %q", op.Phase))
 	case op.Halted:
 		return Step{}, false
-	case op.Paused != "":
+	case StateOf(op) == Paused:
 		return Wait(op, "paused by "+op.Paused)
 	case kind.queuedTooLong(state, op, o):
 		return Finish(state, op, true, fmt.Sprintf("timed out after %s in the queue; nothing was changed", kind.Patience))
@@ -192,9 +192,12 @@ func (k Kinds) overtakesPaused(op, other fleet.Operation) bool {
 // towards its own deadlines.
 func (k Kinds) waitFor(op, before fleet.Operation) (Step, bool) {
 	why := fmt.Sprintf("waiting for %s (%s)", before.ID, k.Describe(before))
-	if before.Paused != "" {
+	if StateOf(before) == Paused {
 		why += ", which is paused: redfleet operations resume " + before.ID
 	}
-	op.Resumed = op.Resumed || Begun(op) && !k.isBrief(before)
-	return Wait(op, why)
+	if !Begun(op) || k.isBrief(before) {
+		return Wait(op, why)
+	}
+	op.Resumed = true
+	return Queue(op, why)
 }

@@ -21,10 +21,20 @@ func Advance(state fleet.State, op fleet.Operation, next fleet.OperationPhase, w
 
 // Wait records why op is waiting. It returns false if the reason is unchanged.
 func Wait(op fleet.Operation, why string) (Step, bool) {
-	if op.Waits == why {
+	if op.Waits == why && !op.Queued {
 		return Step{}, false
 	}
 	op.SetWaits(why)
+	return Step{Operations: []fleet.Operation{op}}, true
+}
+
+// Queue is Wait for an operation that has started, and cannot continue until another one or a drain has ended.
+func Queue(op fleet.Operation, why string) (Step, bool) {
+	if op.Waits == why && op.Queued {
+		return Step{}, false
+	}
+	op.SetWaits(why)
+	op.Queued = true
 	return Step{Operations: []fleet.Operation{op}}, true
 }
 

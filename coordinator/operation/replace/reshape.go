@@ -51,7 +51,7 @@ func reshape(state fleet.State, op fleet.Operation, o operation.Options) (operat
 		case v == nil:
 			away = append(away, sh.offlineSentinels()...)
 		case v.failed != "":
-			return operation.Halt(op, "group "+name+": "+v.failed+"; roll back with redfleet spec revert, or continue with redfleet operations resume")
+			return operation.Halt(op, "group "+name+": "+v.failed+"; "+operation.HaltAdvice(state, op))
 		case v.waits != "":
 			waits = append(waits, "group "+name+": "+v.waits)
 		default:

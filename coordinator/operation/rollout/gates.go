@@ -180,7 +180,9 @@ func (g group) drained() (_ decision, waits bool) {
 	if len(nodes) == 0 {
 		return decision{}, false
 	}
-	return g.wait(nodes[0]+" is drained", "redfleet undrain "+nodes[0]), true
+	d := g.wait(nodes[0]+" is drained", "redfleet undrain "+nodes[0])
+	d.drained = true
+	return d, true
 }
 
 // measurements returns the server's latest measurements, or nil.

@@ -39,6 +39,8 @@ type group struct {
 type decision struct {
 	step          operation.Step
 	waits, failed string
+	// drained is set if the group waits for an undrain.
+	drained bool
 }
 
 // withNewDirectives returns the group's record with the spec's directives. Servers that need no restart get
@@ -108,7 +110,7 @@ func (g group) next(o operation.Options, mayEnd bool) decision {
 	}
 	rolling, servers := *g.rec.Settings.Rolling, g.nodes()
 	if len(rolling.Awaited) > 0 {
-		return g.await(o, servers)
+		return g.await(o)
 	}
 	left := slices.DeleteFunc(servers, func(node string) bool { return slices.Contains(rolling.Given, node) })
 	if d, decided := g.checkModules(left); decided {
@@ -179,28 +181,40 @@ func (g group) withWaitReset() *fleet.Rolling {
 	return &rolling
 }
 
-// await waits until the servers that received the settings are healthy. It skips nodes that have
+// awaited returns the nodes that have not been seen healthy since they received the settings, except those that have
 // left the group.
-func (g group) await(o operation.Options, servers []string) decision {
-	rolling := *g.rec.Settings.Rolling
-	awaited := slices.DeleteFunc(slices.Clone(rolling.Awaited), func(node string) bool { return !slices.Contains(servers, node) })
-	for _, node := range awaited {
+func (g group) awaited() []string {
+	return slices.DeleteFunc(slices.Clone(g.rec.Settings.Rolling.Awaited), func(node string) bool { return len(g.serversOn(node)) == 0 })
+}
+
+// awaitHealthy decides what to do while a server on the nodes is not healthy with the new settings.
+func (g group) awaitHealthy(o operation.Options, nodes []string) (_ decision, pending bool) {
+	for _, node := range nodes {
 		ill, final := g.whyUnhealthy(node)
 		switch {
 		case ill == "":
-		case final && !rolling.AtOnce: // with AtOnce, the failure may predate the settings
-			return decision{failed: ill}
+		case final && !g.rec.Settings.Rolling.AtOnce: // with AtOnce, the failure may predate the settings
+			return decision{failed: ill}, true
 		case g.promoted(node):
 			if d, closed := g.gate(assess.Group(g.state, g.rec.Name)); closed {
-				return d
+				return d, true
 			}
-			return g.requestSwitchover(o, node)
+			return g.requestSwitchover(o, node), true
 		default:
-			return g.wait(ill, "")
+			return g.wait(ill, ""), true
 		}
 	}
+	return decision{}, false
+}
+
+// await waits until the servers that received the settings are healthy and pass the gates.
+func (g group) await(o operation.Options) decision {
+	awaited := g.awaited()
+	if d, pending := g.awaitHealthy(o, awaited); pending {
+		return d
+	}
 	s := g.write(g.withWaitReset())
-	if rolling.AtOnce || len(awaited) == 0 {
+	if g.rec.Settings.Rolling.AtOnce || len(awaited) == 0 {
 		return decision{step: s}
 	}
 	if _, closed := g.gateAfterRestart(awaited[0]); closed != "" {

@@ -86,6 +86,9 @@ func progressOf(state fleet.State, op fleet.Operation) (p progress) {
 }
 
 func next(state fleet.State, op fleet.Operation, o operation.Options) (operation.Step, bool) {
+	if op.AbortedBy != "" {
+		return stop(state, op, o)
+	}
 	p := progressOf(state, op)
 	if op.Phase == fleet.OperationPending {
 		return begin(state, op, p)
@@ -113,12 +116,16 @@ func waves(state fleet.State, op fleet.Operation, o operation.Options, p progres
 	mayEnd := op.Phase == fleet.OperationWaves || !slices.ContainsFunc(p.active, group.restarts)
 	var due []operation.Step
 	var waits, failed []string
+	wait := operation.Queue // unless a group waits for something other than an undrain
 	for _, g := range p.active {
 		switch d := g.next(o, mayEnd); {
 		case d.failed != "":
 			failed = append(failed, g.rec.Name+": "+d.failed)
 		case d.waits != "":
 			waits = append(waits, g.rec.Name+": "+d.waits)
+			if !d.drained {
+				wait = operation.Wait
+			}
 		default:
 			due = append(due, d.step)
 		}
@@ -139,7 +146,7 @@ func waves(state fleet.State, op fleet.Operation, o operation.Options, p progres
 	case unready >= 0 && len(p.active) < most:
 		return p.parked[unready].park(false), true
 	case len(waits) > 0:
-		return operation.Wait(op, p.describe(waits[0], len(failed)))
+		return wait(op, p.describe(waits[0], len(failed)))
 	case unready < 0 && len(p.parked) > 0 && len(p.waiting) == 0:
 		return announce(state, op, p.parked)
 	}
@@ -246,11 +253,7 @@ func halt(state fleet.State, op fleet.Operation, failed []string) (operation.Ste
 	if len(failed) > maxNamed {
 		why += fmt.Sprintf("; and %d more (see redfleet events)", len(failed)-maxNamed)
 	}
-	back := "; roll back with redfleet spec revert, or"
-	if op.Rollout.Again {
-		back = ";"
-	}
-	s, due := operation.Halt(op, why+back+" continue with redfleet operations resume")
+	s, due := operation.Halt(op, why+"; "+operation.HaltAdvice(state, op))
 	for _, one := range failed {
 		name, reason, _ := strings.Cut(one, ": ")
 		e := operation.Event(state, name, op, "rollout "+op.ID+" has halted", reason)

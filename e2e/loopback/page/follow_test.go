@@ -170,7 +170,7 @@ func TestFollowsARolloutLong(t *testing.T) {
 	}
 	s.Go("#/operations")
 	s.Run("restart", "main", "--yes")
-	s.press(pagetest.Button("operations abort"), "Aborted")
+	s.press(`[data-state="queued"] `+pagetest.Button("operations abort"), "Aborted")
 	if second := s.operations(fleet.OperationRollout)[0]; second.ID == first || second.Phase != fleet.OperationDone || !second.Refused {
 		t.Errorf("the second one is not aborted: %+v", second)
 	}

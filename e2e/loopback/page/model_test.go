@@ -176,9 +176,9 @@ func TestEveryTextLong(t *testing.T) {
 		Groups: map[string]*api.Group{markup: group, "constructor": modelGroup("constructor", fleet.GroupServing, markup, "n2")},
 		Nodes:  map[string]*api.Node{markup: modelNode(markup, markup, markup)},
 		Events: map[string]*fleet.Event{markup: {At: time.Now(), Who: markup, Node: markup, Group: markup, What: markup, Why: markup, Kind: fleet.EventFailover}},
-		Operations: map[string]*operation.Entry{markup: {ID: markup, What: markup, Groups: []string{markup}, By: markup, Paused: markup,
+		Operations: map[string]*operation.Entry{markup: {ID: markup, What: markup, Groups: []string{markup}, By: markup, Paused: markup, State: operation.Paused,
 			Phase: fleet.OperationPending, Phases: []fleet.OperationPhase{markup}, At: time.Now(), Since: time.Now()},
-			"running": {What: "restart", Groups: []string{}, Waits: "for " + markup, Phases: []fleet.OperationPhase{}}},
+			"running": {What: "restart", State: operation.Running, Groups: []string{}, Waits: "for " + markup, Phases: []fleet.OperationPhase{}}},
 	})
 	led := newModel(t, api.Snapshot{Whole: true, Groups: map[string]*api.Group{markup: group}}) // must outlive the browser
 	p := pagetest.Open(t, m.url)

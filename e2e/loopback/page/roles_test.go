@@ -31,18 +31,22 @@ func checkEscaped(t *testing.T, p *pagetest.Page, where string) {
 	checkCondition(t, p, "no markup in "+where, "!"+pagetest.Has("b, img:not(.brand img)"))
 }
 
-// TestWithACLLong checks which buttons each role sees, using real Consul ACLs.
+// createToken returns the secret of a new token with the policy p.
+func createToken(t *testing.T, acl *consultest.ACL, p policy.Policy) string {
+	t.Helper()
+	root := acl.Root(t)
+	errtest.Must(t, root.CreatePolicy(t.Context(), consul.Policy{Name: p.Name(), Rules: p.HCL()}))
+	created, err := root.CreateToken(t.Context(), markup, p.Name())
+	errtest.Must(t, err)
+	return created.Secret
+}
+
+// TestWithACLLong checks which buttons each role sees, using the ACLs of a real Consul from .ci/fetch/consul.
 func TestWithACLLong(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
 	s := newSite(t, "--consul", acl.Addr, "--token-file", acl.RootFile(t))
-	token := func(p policy.Policy) string {
-		root := acl.Root(t)
-		errtest.Must(t, root.CreatePolicy(t.Context(), consul.Policy{Name: p.Name(), Rules: p.HCL()}))
-		created, err := root.CreateToken(t.Context(), markup, p.Name())
-		errtest.Must(t, err)
-		return created.Secret
-	}
+	token := func(p policy.Policy) string { return createToken(t, acl, p) }
 	s.Await("document.activeElement.id === 'token'")
 	for _, wrong := range []string{"00000000-1111-2222-3333-444444444444", "two wörds"} {
 		if s.SignIn(wrong) {
@@ -73,7 +77,7 @@ func TestWithACLLong(t *testing.T) {
 		t.Errorf("a disabled button opens:\n%s", text)
 	}
 	s.Close()
-	offers("operator-of-main", token(policy.OfGroup(lab.Fleet, lab.Group, lab.Fleet+"-"+lab.Group, rbac.Operator)), "operations pause")
+	offers("operator-of-main", token(policy.OfGroup(lab.Fleet, lab.Group, lab.Fleet+"-"+lab.Group, rbac.Operator)), "operations abort", "operations pause")
 	s.Go("#/group/main")
 	checkCondition(t, s.Page, "the rollout disables these, not the role", pagetest.Has(pagetest.Disabled("restart", "already in progress"))+
 		"&&"+pagetest.Has(pagetest.Disabled("failover", "Failing: drift")))
@@ -90,7 +94,7 @@ func TestWithACLLong(t *testing.T) {
 	checkCondition(t, s.Page, "it sees its group alone", "!"+pagetest.HasText("body", "other"))
 	secret, err := os.ReadFile(acl.RootFile(t))
 	errtest.Must(t, err)
-	offers("admin", strings.TrimSpace(string(secret)), "drain", "operations pause")
+	offers("admin", strings.TrimSpace(string(secret)), "drain", "operations abort", "operations pause")
 
 	s.SignIn(token(policy.OfFleet(lab.Fleet, rbac.Operator)))
 	s.checkUserText()

@@ -34,7 +34,7 @@ type commandCase struct {
 	before func()
 }
 
-// pendingID is the ID of a pending operation on main. Each group has an earlier paused operation, so new
+// pendingID is the ID of a pending restart of main. Each group has an earlier paused operation, so new
 // ones stay queued and can be deleted.
 const pendingID = "01000000000000000000000009"
 
@@ -62,7 +62,7 @@ func (s *site) resetFunc(spec, paused string) func() {
 		}
 		s.write(ops...)
 		op := operation.Upon(*state.Spec, *state.Spec, operation.New(pendingID, "test", time.Now(), fleet.OperationRollout, []string{"main"}))
-		op.Paused = paused
+		op.Paused, op.Rollout.Again = paused, true
 		s.put(s.Keys.Operation(pendingID), op)
 		s.waitIdle()
 		waittest.NoError(s.t, time.Minute, func() error {

@@ -37,6 +37,7 @@ func Commands() []Command {
 		{Name: "undrain", Needs: Operator},
 		{Name: "operations pause", Needs: Operator, OfGroup: true},
 		{Name: "operations resume", Needs: Operator, OfGroup: true},
+		{Name: "operations abort", Needs: Operator, OfGroup: true}, // anything but a restart needs a fleet admin
 
 		{Name: "slowlog", Needs: Admin, OfGroup: true, Reads: true},
 		{Name: "clients", Needs: Admin, OfGroup: true, Reads: true},
@@ -44,7 +45,6 @@ func Commands() []Command {
 		{Name: "plan", Needs: Admin, OfGroup: true, Reads: true},
 		{Name: "apply", Needs: Admin, OfGroup: true},
 		{Name: "spec revert", Needs: Admin},
-		{Name: "operations abort", Needs: Admin},
 		{Name: "node remove", Needs: Admin},
 		{Name: "group reopen", Needs: Admin},
 		{Name: "group remove", Needs: Admin},

@@ -40,8 +40,8 @@ one by passing any of its instances with --server.
 Sentinels that monitor several masters are not adopted. Each group gets its own sentinels on another port, and both
 sets answer clients. Point the clients at the new port, then use --leave-shared to remove the group from the shared set.
 
-Exit codes: 0 adopted, or the dry run found no problems · 1 refused (with --all, at least one group) · 5 the spec was
-changed concurrently · 6 not completed within --timeout, or Consul is unreachable.`,
+Exit codes: 0 adopted, or the dry run found no problems · 1 refused (with --all, at least one group) · 2 not confirmed ·
+5 the spec was changed concurrently · 6 not completed within --timeout, or Consul is unreachable.`,
 		Example: `  redfleet adopt sessions --dry-run
   redfleet adopt sessions --master-name mymaster --password-file /root/redis.password
   redfleet adopt carts --server 10.0.0.11:7000 --password-file /root/redis.password

@@ -178,9 +178,13 @@ Other operations on the same groups wait behind the paused one, except short-liv
 		newChange(app, ops.Resume, "resume", "resumed", "Resume a paused or halted operation",
 			`The operation continues from where it stopped, based on the current state of the fleet. With --skip-gate, it skips
 that gate from now on. This also works for an operation that is only waiting for the gate.`),
-		newChange(app, ops.Abort, "abort", "aborted", "Cancel an operation that has not changed anything yet",
-			`Cancels the operation and restores the previous spec in Consul. An operation that has started cannot be aborted, because
-that would leave a group partly changed. Pause it, or submit another change, which takes over the remaining work.
+		newChange(app, ops.Abort, "abort", "aborted", "End a restart, or cancel an operation that has changed nothing",
+			`An operation from redfleet restart ends before its next server, and the spec stays as it is. A server that is restarting
+or a switchover in progress completes first. This needs the same role as the restart.
+
+For any other operation, it needs the role admin, and restores the previous spec in Consul. Such an operation cannot be
+aborted once it has started, because that would leave a group partly changed. Pause it, or submit another change, which
+takes over the remaining work.
 
 With the ID of an interrupted restore or import, it only dismisses the warning in redfleet status.`))
 	return cmd
@@ -193,6 +197,9 @@ func printOperations(t *cmdutil.Terminal, list *operation.List) error {
 // newChange returns the pause, resume or abort command.
 func newChange[Request any](app *cmdutil.App, do cmdutil.Func[Request, operation.Entry], name, done, short, long string) *cobra.Command {
 	render := func(t *cmdutil.Terminal, e *operation.Entry) error {
+		if e.State == operation.Aborting {
+			return t.Printf("aborting: %s, which ends once no server is restarting (%s)\n", e.What, e.ID)
+		}
 		return t.Printf("%s: %s (%s)\n", done, e.What, e.ID)
 	}
 	return cmdutil.Define(app, do, render, cmdutil.Options{}, &cobra.Command{

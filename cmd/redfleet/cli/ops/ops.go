@@ -35,6 +35,8 @@ memory is full can be restarted too. No save may be in progress, and the node mu
 memory. After each restart, errors, latency and disk speed must return to their previous levels.
 Otherwise the rollout halts; use redfleet operations to see the reason and to resume it.
 
+While a node of a group is drained, its restart waits. redfleet operations abort ends a restart before its next server.
+
 Exit codes: 0 submitted, or completed with --wait · 1 refused or halted · 2 not confirmed · 5 the spec was changed
 concurrently · 6 --timeout expired, or cannot reach Consul.`,
 		Example: `  redfleet restart sessions --wait
@@ -215,8 +217,8 @@ masters are switched over, with or without --failover.
 
 A new host that reuses the old node name needs no command.
 
-Exit codes: 0 submitted, or completed with --wait · 1 refused · 5 the spec was changed concurrently, or another
-operation is queued or is changing the members · 6 cannot reach Consul, or --timeout expired.`,
+Exit codes: 0 submitted, or completed with --wait · 1 refused · 2 not confirmed · 5 the spec was changed concurrently,
+or another operation is queued or is changing the members · 6 cannot reach Consul, or --timeout expired.`,
 		Example: `  redfleet node remove n3 --replace-with n4 --wait
   redfleet node remove n3                  # without a replacement
   redfleet node remove n1 --failover       # n1 is a master

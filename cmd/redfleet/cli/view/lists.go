@@ -76,7 +76,7 @@ func Operations(w io.Writer, l operation.List, zone *time.Location, s Style) err
 	for _, o := range l.Operations {
 		open = open || o.Phase != fleet.OperationDone
 		summary := fmt.Sprintf("%s: %s", s.bold(o.What), progress(o, s))
-		if reason := o.Waits + o.Outcome; reason != "" && o.Paused == "" {
+		if reason := o.Waits + o.Outcome; reason != "" && o.State != operation.Paused {
 			summary += "; " + reason
 		}
 		if err := writeLines(w, "", summary); err != nil {
@@ -94,19 +94,37 @@ func Operations(w io.Writer, l operation.List, zone *time.Location, s Style) err
 
 // progress formats an operation's phase and its position among all phases.
 func progress(o operation.Entry, s Style) string {
-	word := o.Phase.DisplayName()
+	word := phaseName(o)
 	if n := slices.Index(o.Phases, o.Phase); n >= 0 && len(o.Phases) > 1 {
 		word = fmt.Sprintf("%s, %d of %d", word, n+1, len(o.Phases))
 	}
 	switch {
 	case o.Phase == fleet.OperationDone && !o.Refused:
 		return s.good(word)
+	case o.State == operation.Aborted:
+		return s.warn("aborted")
 	case o.Refused:
 		return s.bad("not carried out")
 	case o.Halted:
 		return s.bad(word)
-	case o.Paused != "":
+	case o.State == operation.Paused:
 		return s.warn(word + ", paused by " + o.Paused)
 	}
-	return s.warn(word)
+	return s.warn(word + waitingState(o))
+}
+
+// phaseName returns the name of an operation's phase, which is "running" only if the operation is.
+func phaseName(o operation.Entry) string {
+	if o.Phase == fleet.OperationRunning && o.State != operation.Running {
+		return "started"
+	}
+	return o.Phase.DisplayName()
+}
+
+// waitingState returns the state, to follow the phase, if neither the phase nor the reason to wait shows it.
+func waitingState(o operation.Entry) string {
+	if o.State == operation.Aborting || o.State == operation.Queued && o.Phase != fleet.OperationPending {
+		return ", " + string(o.State)
+	}
+	return ""
 }

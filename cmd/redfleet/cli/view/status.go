@@ -72,11 +72,12 @@ func pending(w io.Writer, st fleetstatus.Status, s Style) error {
 // requests writes the unfinished operations.
 func requests(w io.Writer, list []fleetstatus.Operation, s Style) error {
 	for _, r := range list {
-		what := kinds.All().Describe(r.Record)
+		entry := kinds.All().Entry(r.Record)
+		what := entry.What
 		if r.Kind == fleet.OperationReplace {
 			what += " in " + strings.Join(r.Groups, ", ")
 		}
-		line := fmt.Sprintf("\noperation %s: %s: %s", r.ID, what, s.warn(r.Phase.DisplayName()))
+		line := fmt.Sprintf("\noperation %s: %s: %s", r.ID, what, s.warn(phaseName(entry)+waitingState(entry)))
 		if r.Waits != "" {
 			line += "; " + terminal.Line(r.Waits)
 		}
@@ -167,7 +168,7 @@ func members(a fleet.Assessment, s Style) table.Writer {
 	t := newTable(s, "role", "node", "address", "zone", "state")
 	showZones(t, len(a.Zones) > 0, s)
 	if a.Master != nil {
-		t.AppendRow(table.Row{"master", a.Master.Node, a.Master.Addr.String(), orDash(a.Zones[a.Master.Node]), ""})
+		t.AppendRow(table.Row{"master", a.Master.Node, a.Master.Addr.String(), orDash(a.Zones[a.Master.Node]), s.dim(work(a, a.Master.Addr))})
 	} else if a.Site == nil || !a.Site.State.Follows() {
 		t.AppendRow(table.Row{"master", s.warn("none"), "", "", ""})
 	}
@@ -181,6 +182,14 @@ func members(a fleet.Assessment, s Style) table.Writer {
 	return t
 }
 
+// work describes the load, sync or save of the server at addr, if any.
+func work(a fleet.Assessment, addr fleet.Addr) string {
+	if i := slices.IndexFunc(a.Progress, func(p fleet.ServerProgress) bool { return p.Addr == addr }); i >= 0 {
+		return a.Progress[i].Text
+	}
+	return ""
+}
+
 func link(a fleet.Assessment, r fleet.ReplicaStatus, s Style) string {
 	words := s.greenIf(r.Link == "up", "link "+r.Link)
 	if r.Link != "up" && slices.Contains(a.Unheard, r.Node) {
@@ -189,10 +198,11 @@ func link(a fleet.Assessment, r fleet.ReplicaStatus, s Style) string {
 	if r.Error != "" {
 		words = s.bad("answers " + r.Error)
 	}
-	for _, p := range a.Progress {
-		if p.Addr == r.Addr && (r.Error == "" || r.Error == "LOADING") {
-			words = s.warn(p.Text)
-		}
+	switch doing := work(a, r.Addr); {
+	case doing != "" && r.Link == "up" && r.Error == "":
+		words += s.dim(", " + doing)
+	case doing != "" && (r.Error == "" || r.Error == "LOADING"):
+		words = s.warn(doing)
 	}
 	if r.LagBytes > 0 {
 		words += s.warn(fmt.Sprintf(", %s behind", text.Bytes(r.LagBytes)))

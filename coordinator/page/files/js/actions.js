@@ -2,6 +2,7 @@
 import { open } from './dialog.js';
 import { h } from './dom.js';
 import { whyNoRestart, whyNoSwitchover, whyNot } from './reasons.js';
+import { state } from './state.js';
 
 // Not `disabled`: the button keeps the focus, and a tap shows the reason where there is no tooltip.
 function button(action, group, props) {
@@ -47,10 +48,22 @@ export function drain(n, kind) {
     : ['drain', 'Drain', `Every master on ${n.name} is switched over to another node, and Sentinel does not promote its servers until you undrain it. `
       + 'A cluster or a synchronous group can still promote them after a failure. '
       + 'Its replicas and sentinels keep running. The drain is refused if a group or a degraded Consul cannot tolerate losing the node.'];
-  return button({ verb, label, says, title: `${label} ${n.name}`, command: `redfleet ${verb} ${n.name}`, body: { node: n.name } }, undefined, { class: kind });
+  return button({
+    verb, label, says: [says, ...rolloutsOn(n)], title: `${label} ${n.name}`, command: `redfleet ${verb} ${n.name}`, body: { node: n.name },
+  }, undefined, { class: kind });
+}
+
+/** rolloutsOn says what a node's drain or undrain means for the rollouts of its groups. */
+function rolloutsOn(n) {
+  const effect = n.drained ? 'continues after the undrain. To prevent that, pause or abort it first'
+    : `will wait until you undrain ${n.name}, and the drain waits for a server that is restarting`;
+  const proceeds = (o) => o.kind === 'rollout' && (o.state === 'queued' || o.state === 'running');
+  return state.operations.all().filter((o) => proceeds(o) && n.instances.some((i) => !i.removed && o.groups.includes(i.group)))
+    .map((o) => `The ${o.what} ${effect}.`);
 }
 
 export function hold(o) {
+  if (o.state === 'aborting') return [];
   const one = (word, label, says, why) => button({
     verb: `operations ${word}`, label, says, title: `${label}: ${o.what}`, command: `redfleet operations ${word} ${o.id}`, body: { id: o.id },
     direct: true, why,
@@ -59,7 +72,9 @@ export function hold(o) {
     o.paused || o.halted
       ? one('resume', 'Resume', 'The operation continues where it stopped, based on the current state of the fleet.')
       : one('pause', 'Pause', 'The operation stops until you resume it. Completed steps are kept, and other operations on the same groups wait for it.'),
-    one('abort', 'Abort', 'The operation is aborted and the spec is reverted. This is refused if the operation has already made changes.',
-      o.phase !== 'made' && 'The operation has started, so aborting it would leave a group partly changed. You can pause it.'),
+    o.restart
+      ? one('abort', 'Abort', 'No further server is restarted. A server that is restarting or a switchover completes first. The spec stays as it is.')
+      : one('abort', 'Abort', 'The operation is aborted and the spec is reverted. This is refused if the operation has already made changes.',
+        o.phase === 'made' ? whyNot('spec revert', undefined, true) : 'The operation has started, so aborting it would leave a group partly changed. You can pause it.'),
   ];
 }

@@ -17,7 +17,7 @@ export class Refusal extends Error {
   constructor(status, told) {
     super(told.error);
     this.status = status;
-    this.advice = told.do;
+    this.advice = told.do?.includes('/v1/') ? undefined : told.do; // that is for callers of the API
   }
 }
 

@@ -1,6 +1,7 @@
 // A command in a dialog: its confirmation, its progress step by step, and its result or error.
 import { follow, reply } from './api.js';
 import { draw, h } from './dom.js';
+import { withoutFlags } from './flags.js';
 import { mark, status } from './parts.js';
 import { state } from './state.js';
 import { capital, sentence } from './words.js';
@@ -53,7 +54,7 @@ async function give(r) {
 /** collect sorts a command's output. A prompt is the only message that does not end its line. */
 function collect(r, { out, err }) {
   if (err && !err.endsWith('\n')) r.prompt += err;
-  else if (err?.trim()) r.progress.push(err.trim());
+  else if (err?.trim()) r.progress.push(withoutFlags(err.trim()));
   if (/^operation \w{26} submitted/.test(out)) r.progress.push('the operation was submitted');
   else if (out?.trim()) r.results.push(out.trim().replace(/ \(\w{26}\)$/, ''));
 }
@@ -74,7 +75,7 @@ function show(r, change) {
   draw(dialog, h('div.verb', { 'data-step': r.step, 'data-exit': r.exit },
     h('h2', { id: 'dialog-title' }, r.title),
     r.step === 'unavailable' && note('idle', 'Not possible now', [r.why]),
-    r.step === 'confirm' && h('p.question', r.says),
+    r.step === 'confirm' && h('div.question', [r.says].flat().map((text) => h('p', text))),
     r.progress.length > 0 && steps(r),
     r.step === 'question' && h('div.question', [...r.results, ...r.prompt.replace(yesOrNo, '').split('\n')].map((line) => h('p', line))),
     r.step === 'ended' && ending(r),
@@ -89,7 +90,7 @@ function show(r, change) {
 function steps(r) {
   const prefixes = state.operations.all().map((o) => `${o.what}: `);
   const all = [];
-  for (const line of r.progress) {
+  for (const line of r.progress.filter(Boolean)) {
     const prefix = prefixes.find((p) => line.startsWith(p));
     const [title, ...detail] = prefix ? line.slice(prefix.length).split('; ') : [line];
     if (all.at(-1)?.title === title) all.pop();
@@ -115,10 +116,11 @@ function choices(r) {
 function ending(r) {
   if (r.exit === 0) return note('good', 'Done', r.results);
   if (r.declined) return note('idle', 'Nothing was changed', []);
-  return note('bad', 'Not completed', [...r.results, ...(r.error?.message?.split('\n') ?? [])], r.error?.advice);
+  return note('bad', 'Not completed', [...r.results, ...(r.error?.message?.split('\n') ?? [])].map(withoutFlags).filter(Boolean),
+    sentence(r.error?.advice));
 }
 
 /** note draws an outcome. An indented line is one of several reasons. */
 const note = (tone, title, lines, advice) => h('div.note', { class: tone, role: 'alert' }, mark(tone), h('div', h('strong', title),
   lines.map((line) => (line.startsWith(' ') ? h('p.item', line.trim()) : h('p', line.endsWith(':') ? capital(line) : sentence(line)))),
-  advice && h('p', h('strong', 'What to do: '), sentence(advice))));
+  advice && h('p', h('strong', 'What to do: '), advice)));

@@ -1,7 +1,7 @@
 // What stands around each view: the bar at the top, and the banners that say how far the picture can be trusted.
 import { token } from './api.js';
 import { h } from './dom.js';
-import { byTone, groupTone, nodeTone, underWay } from './health.js';
+import { byTone, groupTone, nodeTone, operationTone, sickFirst, underWay } from './health.js';
 import { signIn } from './live.js';
 import { mark, status } from './parts.js';
 import { askForProof } from './reasons.js';
@@ -31,7 +31,7 @@ function tabs(current) {
   return h('nav', { 'aria-label': 'Views' },
     tab('', 'Fleet', sickOf(state.groups, groupTone)),
     tab('nodes', 'Nodes', sickOf(state.nodes, nodeTone)),
-    tab('operations', 'Operations', running.length > 0 && status(running.some((o) => o.halted) ? 'bad' : 'busy', number(running.length))),
+    tab('operations', 'Operations', running.length > 0 && status(sickFirst(running, operationTone).map(operationTone)[0], number(running.length))),
     tab('events', 'Events'),
     backups.length > 0 && tab('backups', 'Backups', sickOf(backups, (g) => backupHealth(g).tone)),
     certificates.length > 0 && tab('certificates', 'Certificates', sickOf(certificates, (c) => certificateHealth(c).tone)),

@@ -13,11 +13,7 @@ export function nodeHealth(n) {
 
 export const nodeTone = (n) => nodeHealth(n).tone;
 
-export function operationHealth(o) {
-  if (o.phase === 'done') return o.refused ? { tone: 'warn', word: 'not carried out' } : { tone: 'good', word: 'done' };
-  if (o.halted) return { tone: 'bad', word: 'halted' };
-  return o.paused ? { tone: 'idle', word: 'paused' } : { tone: 'busy', word: 'running' };
-}
+export const operationTone = (o) => ({ running: 'busy', aborting: 'busy', halted: 'bad', done: 'good', refused: 'warn' })[o.state] ?? 'idle';
 
 export const underWay = (o) => o.phase !== 'done';
 

@@ -1,4 +1,5 @@
 // Numbers and times as people say them. Intl is avoided: loading its locale data delays the first view.
+import { withoutFlags } from './flags.js';
 import { state } from './state.js';
 
 export const number = (n) => String(n).replace(/\B(?=(\d{3})+$)/g, ',');
@@ -34,4 +35,4 @@ export function capital(text) {
   return /[^a-z]/.test(first) || state.nodes.has(first) || state.groups.has(first) ? text : text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-export const sentence = (text) => (text ? capital(text.trim()).replace(/([^.?!])$/, '$1.') : '');
+export const sentence = (text) => (text ? capital(withoutFlags(text.trim())).replace(/([^.?!])$/, '$1.') : '');
