@@ -17,6 +17,7 @@ const (
 	taskBackup task = "creating a backup"
 	taskVerify task = "verifying a backup"
 	taskExpire task = "removing old backups"
+	taskProbe  task = "testing the backup store"
 )
 
 const (
@@ -24,6 +25,8 @@ const (
 	// The store is polled every listInterval for changes made by the CLI, plus listIntervalPerBackup per backup
 	// that must be read.
 	listInterval, listIntervalPerBackup = time.Minute, 2 * time.Second
+	// probeInterval is the time between test writes to a store that has backups. An empty one is tested at each poll.
+	probeInterval = 2 * time.Minute
 	// expireInterval is the retention interval while no new backup arrives.
 	expireInterval = time.Hour
 	// baseInterval limits how often log gaps can trigger a backup, which forks a replica.
@@ -45,7 +48,9 @@ type facts struct {
 	writable bool
 	// listedAt and expired are the times of the last poll and retention run, or zero if outdated.
 	listedAt, expired time.Time
-	failed            map[task]failure
+	// probed is when a test write or a backup last succeeded.
+	probed time.Time
+	failed map[task]failure
 	// logBegun is when archiving started, until its first report. needsBase is when it restarted
 	// after a gap, and based when a gap last triggered a backup.
 	logBegun, needsBase, based time.Time
@@ -67,7 +72,7 @@ func (f facts) next(now time.Time) (task, time.Time) {
 	if _, blind := f.failed[taskList]; blind || f.spec.Interval() == 0 {
 		return taskNone, wake
 	}
-	for _, t := range []task{taskVerify, taskExpire, taskBackup} {
+	for _, t := range []task{taskVerify, taskExpire, taskBackup, taskProbe} {
 		at, ever := f.due(t)
 		if at = f.withBackoff(t, at); ever && !at.After(now) {
 			return t, now
@@ -88,6 +93,8 @@ func (f facts) due(t task) (_ time.Time, ever bool) {
 		return time.Time{}, false
 	case t == taskExpire:
 		return f.expired.Add(expireInterval), true
+	case t == taskProbe:
+		return f.probed.Add(probeInterval), true
 	case last.Verified() || f.spec.Prove == fleet.VerifyNever:
 		return time.Time{}, false
 	case proven == nil:
@@ -130,14 +137,14 @@ func nextDueAfter(b fleet.BackupSpec, last time.Time) time.Time {
 	return last.Add(-at).Truncate(step).Add(at + every)
 }
 
-// withBackoff applies retry backoff to due. Polls retry sooner, since they put no load on the servers.
+// withBackoff applies retry backoff to due. Polls and test writes put no load on the servers, and retry sooner.
 func (f facts) withBackoff(t task, due time.Time) time.Time {
 	failed, has := f.failed[t]
 	if !has {
 		return due
 	}
 	longest := min(maxRetry, max(f.spec.Interval(), firstRetry))
-	if t == taskList {
+	if t == taskList || t == taskProbe {
 		longest = listInterval
 		if every := f.spec.Interval(); every > 0 {
 			longest = min(longest, every)

@@ -34,7 +34,8 @@ func bad(ago time.Duration) backup.Entry {
 
 // rested returns the facts just after the store was listed and retention applied.
 func rested(own ...backup.Entry) facts {
-	return facts{spec: fleet.BackupSpec{To: "/b", Every: hour}, own: own, listedAt: noon(), expired: noon(), failed: map[task]failure{}}
+	return facts{spec: fleet.BackupSpec{To: "/b", Every: hour}, own: own, listedAt: noon(), expired: noon(), probed: noon(),
+		failed: map[task]failure{}}
 }
 
 func TestWhatIsDue(t *testing.T) {
@@ -68,7 +69,13 @@ func TestWhatIsDue(t *testing.T) {
 		{"a failure", rested(), func(f *facts) { f.failed[taskBackup] = failure{times: 3, at: now} }, taskNone, 8 * time.Second},
 		{"a thousand", rested(), func(f *facts) { f.failed[taskBackup] = failure{times: 1000, at: now.Add(-maxRetry)} }, taskBackup, 0},
 		{"a proof that fails stops no backup", rested(created(time.Hour)), func(f *facts) { f.failed[taskVerify] = failure{times: 1, at: now} }, taskBackup, 0},
-		{"a store that is away does", rested(), func(f *facts) { f.failed[taskList] = failure{times: 1000, at: now} }, taskNone, minute},
+		{"a test write", rested(proven(minute)), func(f *facts) { f.probed = now.Add(-probeInterval) }, taskProbe, 0},
+		{"but not without a schedule", rested(proven(minute)), func(f *facts) { f.probed, f.spec.Every = time.Time{}, 0 }, taskNone, minute},
+		{"it delays no backup", rested(proven(time.Hour)), func(f *facts) { f.probed = time.Time{} }, taskBackup, 0},
+		{"and is retried each minute", rested(proven(minute)), func(f *facts) {
+			f.failed[taskProbe] = failure{times: 1000, at: now.Add(-minute)}
+		}, taskProbe, 0},
+		{"a store that is away stops backups", rested(), func(f *facts) { f.failed[taskList] = failure{times: 1000, at: now} }, taskNone, minute},
 	} {
 		if c.edit != nil {
 			c.edit(&c.f)
@@ -168,5 +175,23 @@ func TestANewLeaderGoesOnFromTheRecord(t *testing.T) {
 	g.Spec.Backup.To = "/new"
 	if b := newStatusTracker(g, later).written; b.Count != 0 || !b.Since.Equal(later) {
 		t.Errorf("with another store the status is %+v", b)
+	}
+}
+
+func TestOnlyALastingWriteFailureIsReported(t *testing.T) {
+	f := rested(proven(time.Minute))
+	g := Group{Spec: fleet.GroupSpec{Backup: f.spec}}
+	first := newStatusTracker(g, noon())
+	for times := 1; times <= probeFailures; times++ {
+		f.failed[taskProbe] = failure{times: times, at: noon(), why: "read-only"}
+		if first.update(f, nil, noon()); (first.written.Error != "") != (times == probeFailures) || first.written.Count != 1 {
+			t.Fatalf("after %d failures, the record is %+v", times, first.written)
+		}
+	}
+	g.Record.Backups = &first.written
+	second := newStatusTracker(g, noon())
+	f.failed[taskProbe] = failure{times: 1, at: noon(), why: "read-only"}
+	if _, events := second.update(f, nil, noon()); second.written.Error != "testing the backup store: read-only" || len(events) > 0 {
+		t.Errorf("a new leader's record is %+v, with the events %v", second.written, events)
 	}
 }

@@ -66,6 +66,8 @@ func (j job) do(ctx context.Context) outcome {
 		o.message, o.err = j.verify(ctx)
 	case taskExpire:
 		o.message, o.err = j.expire(ctx)
+	case taskProbe:
+		o.err = j.repo.CheckWritable(ctx, j.o.Config.SpoolDir)
 	default:
 		o.err = j.list(ctx, &o)
 	}
@@ -159,5 +161,6 @@ func (j job) expire(ctx context.Context) (string, error) {
 			"this name, or are unreadable", nil
 	}
 	gone := cmp.Or(strings.Join(expired.Backups, ", "), "no backups")
-	return fmt.Sprintf("retention removed %s and %d parts of the backup log; %d backups remain", gone, expired.LogParts, expired.Kept), j.repo.Remove(ctx, expired)
+	return fmt.Sprintf("retention removed %s and %s of the backup log, and kept %s",
+		gone, text.Count(expired.LogParts, "part"), text.Count(expired.Kept, "backup")), j.repo.Remove(ctx, expired)
 }

@@ -159,3 +159,18 @@ func TestTheStoreIsTestedBeforeTheFirstBackup(t *testing.T) {
 		t.Errorf("the test file was not deleted: %v", err)
 	}
 }
+
+// TestTheStoreIsTestedBetweenBackups starts from a recorded failure, with which the first failed test write counts.
+func TestTheStoreIsTestedBetweenBackups(t *testing.T) {
+	s := newSite(t)
+	s.lead(isProven)
+	testFile := s.Spec.Backup.To + "/f/g/write-test"
+	s.must(os.MkdirAll(testFile+"/occupied", 0o700))
+	s.Record.Backups.Error = "an earlier failure"
+	s.lead(func(b fleet.Backups) bool { return strings.Contains(b.Error, "cannot write to") && b.Count == 1 })
+	s.must(os.RemoveAll(testFile))
+	s.lead(func(b fleet.Backups) bool { return b.Error == "" })
+	if s.stored() != 1 {
+		t.Errorf("the store has %d backups", s.stored())
+	}
+}

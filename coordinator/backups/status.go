@@ -13,6 +13,8 @@ import (
 const (
 	// logFailureDelay delays reporting a log archiving failure, since every failover causes one.
 	logFailureDelay = 30 * time.Second
+	// probeFailures is how many test writes must fail in a row to be reported. Their retries take 30 s.
+	probeFailures = 5
 	// recordInterval limits record updates that change only the log position or error text.
 	recordInterval = 5 * time.Minute
 	// maxErrorRunes limits recorded error text, in runes.
@@ -113,8 +115,10 @@ const logCause = "archiving the backup log"
 
 // failing returns the most serious current failure.
 func (st *statusTracker) failing(f facts, log *backup.LogState, now time.Time) (cause, why string) {
-	for _, t := range []task{taskList, taskBackup, taskVerify, taskExpire} {
-		if failed, has := f.failed[t]; has {
+	for _, t := range []task{taskList, taskBackup, taskProbe, taskVerify, taskExpire} {
+		failed, has := f.failed[t]
+		mayBeBrief := t == taskProbe && failed.times < probeFailures && st.written.Error == ""
+		if has && !mayBeBrief {
 			return string(t), failed.why
 		}
 	}

@@ -59,7 +59,7 @@ func (w *worker) run(ctx context.Context) {
 	for {
 		g, now := *w.group.Load(), time.Now()
 		if g.Spec.Backup != w.spec { // retry now: the change may fix the failure
-			w.spec, w.listedAt, w.expired = g.Spec.Backup, time.Time{}, time.Time{}
+			w.spec, w.listedAt, w.expired, w.probed = g.Spec.Backup, time.Time{}, time.Time{}, time.Time{}
 			for t, f := range w.failed {
 				w.failed[t] = failure{times: 1, why: f.why}
 			}
@@ -125,7 +125,12 @@ func (w *worker) recordOutcome(ctx context.Context, o outcome, now time.Time) {
 		}
 	case taskExpire:
 		w.listedAt, w.expired = time.Time{}, now
+	case taskProbe:
+		w.probed = now
 	default:
+		if o.task == taskBackup {
+			w.probed = now
+		}
 		if o.task == taskBackup && w.lacksBase() && len(w.own) > 0 {
 			w.based = now
 		}

@@ -198,6 +198,21 @@ func (b *bucket) put(ctx context.Context, name string, content *putReader, size 
 	return b.advise(err)
 }
 
+// rehearsePut uploads an object with a wrong checksum, and returns nil if the server rejects it only for that. A server
+// checks permissions first, and stores nothing: a real object would stay as a version, which Object Lock may protect.
+func (b *bucket) rehearsePut(ctx context.Context, name string) error {
+	const wrongMD5 = "AAAAAAAAAAAAAAAAAAAAAA=="
+	if err := b.check(ctx); err != nil {
+		return err
+	}
+	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, strings.NewReader(testContent), int64(len(testContent)),
+		wrongMD5, "", minio.PutObjectOptions{ContentType: "application/octet-stream", DisableContentSha256: true})
+	if code := minio.ToErrorResponse(err).Code; code == "BadDigest" || code == "InvalidDigest" {
+		return nil
+	}
+	return cmp.Or(err, errors.New("the server ignores checksums"))
+}
+
 func (b *bucket) get(ctx context.Context, name string) (io.ReadCloser, error) {
 	body, _, _, err := b.client.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
 	if code := minio.ToErrorResponse(err).Code; code != "" && code != "NoSuchKey" && code != "NoSuchBucket" {

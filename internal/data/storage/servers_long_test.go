@@ -76,6 +76,7 @@ func TestS3Long(t *testing.T) {
 	t.Parallel()
 	server := storetest.S3(t, t.TempDir())
 	s := open(t, server.Where, server.Access)
+	errtest.Must(t, storage.RehearsePut(t.Context(), s, "test"))
 	conforms(t, s)
 
 	refused(t, strings.Replace(server.Where, "backups", "bakups", 1), server.Access, "bucket bakups does not exist")

@@ -50,6 +50,8 @@ type Store interface {
 	List(ctx context.Context, dir string) ([]Object, error)
 	// Remove deletes an object. A missing object is not an error.
 	Remove(ctx context.Context, name string) error
+	// TestWrite returns the error that a Put of name would, and leaves no object of that name.
+	TestWrite(ctx context.Context, name string) error
 	// String returns the store's address, without secrets.
 	String() string
 	Close() error

@@ -90,6 +90,7 @@ func allFail(t *testing.T, s storage.Store, name, want string) {
 
 // conforms tests an empty store against the storage.Store contract and leaves it empty.
 func conforms(t *testing.T, s storage.Store) {
+	errtest.Must(t, s.TestWrite(t.Context(), "a/test"))
 	lists(t, s, "", "")
 	objects := map[string][]byte{"a/b/large": random(3<<20 + 17), "a/b-c": random(5), "a/empty": {}, "ab/12:03 é+%20": random(1), "top": random(2)}
 	var writers sync.WaitGroup

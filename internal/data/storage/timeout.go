@@ -104,6 +104,22 @@ func (s *timeoutStore) Put(ctx context.Context, name string, content io.Reader, 
 	})
 }
 
+const testContent = "redfleet wrote this file to test the store. It can be deleted.\n"
+
+func (s *timeoutStore) TestWrite(ctx context.Context, name string) error {
+	if b, isS3 := s.place.(*bucket); isS3 {
+		if s.run(ctx, "write "+name, func(ctx context.Context, _ *idleTimer) error { return b.rehearsePut(ctx, name) }) == nil {
+			return nil
+		}
+	}
+	// Only a real write is proof of a fault, because not every S3 server answers a rehearsal as expected.
+	if err := s.Put(ctx, name, strings.NewReader(testContent), int64(len(testContent))); err != nil {
+		return err
+	}
+	_ = s.Remove(ctx, name) // a store that forbids deletion can still take backups
+	return nil
+}
+
 // putReader wraps the content of a Put. It fails before delivering the last byte if the size is wrong,
 // and stops reading once Put has returned.
 type putReader struct {

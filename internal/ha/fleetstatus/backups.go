@@ -31,7 +31,7 @@ func backupsCheck(group string, b fleet.BackupStatus) fleet.Check {
 	case b.Late:
 		c.Seen = "backups are late; see redfleet status " + group
 	case b.Last != nil:
-		c.OK, c.Seen = true, "the last backup is "+b.Last.ID
+		c.OK, c.Seen = true, "the last backup is "+b.Last.ID+" ("+b.State+")"
 	case b.Writable:
 		c.OK, c.Seen = true, "the store is writable; the first backup has not finished yet"
 	default:
