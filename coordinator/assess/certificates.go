@@ -3,7 +3,6 @@ package assess
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -67,7 +66,8 @@ func (v *view) certificates() (all []fleet.CertificateStatus) {
 		return nil
 	}
 	add := func(of, name string, ends time.Time, soon time.Duration) {
-		all = append(all, fleet.CertificateStatus{Of: of, Name: name, Ends: ends, Soon: ends.Sub(v.fleetState.Now) < soon})
+		left := ends.Sub(v.fleetState.Now)
+		all = append(all, fleet.CertificateStatus{Of: of, Name: name, Ends: ends, Soon: left < soon, Expired: left <= 0})
 	}
 	c := v.rec.Certified
 	for _, m := range v.certificateReporters() {
@@ -82,12 +82,29 @@ func (v *view) certificates() (all []fleet.CertificateStatus) {
 		add(fleet.OfInstance, string(m.id)+" on "+m.node, m.inst.Certificate.Ends, soon)
 	}
 	add(fleet.OfAuthority, c.Authority, c.Ends, caExpiryWarning)
-	for _, name := range slices.Sorted(maps.Keys(c.Clients)) {
-		if ends := c.Clients[name]; ends.After(v.fleetState.Now) {
-			add(fleet.OfClient, name, ends, clientExpiryWarning)
+	all = append(all, clientCertificates(*c, v.fleetState.Now)...)
+	slices.SortStableFunc(all, func(a, b fleet.CertificateStatus) int { return a.Ends.Compare(b.Ends) })
+	return all
+}
+
+// clientCertificates returns the unrevoked client certificates. Only the last of a name can expire soon. An expired one
+// raises no alert, because its client may have been retired.
+func clientCertificates(c fleet.Certified, now time.Time) (all []fleet.CertificateStatus) {
+	issued := slices.Clone(c.Issued)
+	if len(issued) == 0 { // a record of 0.6.0
+		for name, ends := range c.Clients {
+			issued = append(issued, fleet.ClientCertificate{Name: name, Ends: ends})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b fleet.CertificateStatus) int { return a.Ends.Compare(b.Ends) })
+	slices.SortStableFunc(issued, func(a, b fleet.ClientCertificate) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), a.Ends.Compare(b.Ends))
+	})
+	for i, cert := range issued {
+		s := fleet.CertificateStatus{Of: fleet.OfClient, Name: cert.Name, ID: cert.ID, Ends: cert.Ends,
+			Expired: !cert.Ends.After(now), Replaced: i+1 < len(issued) && issued[i+1].Name == cert.Name}
+		s.Soon = !s.Expired && !s.Replaced && cert.Ends.Sub(now) < clientExpiryWarning
+		all = append(all, s)
+	}
 	return all
 }
 

@@ -74,3 +74,28 @@ func TestCertificates(t *testing.T) {
 		}
 	}
 }
+
+func TestEachClientCertificateIsListed(t *testing.T) {
+	state := at.Healthy(fleet.Sentinel, 3)
+	issued := func(name, id string, days int) fleet.ClientCertificate {
+		return fleet.ClientCertificate{Name: name, ID: id, Ends: state.Now.AddDate(0, 0, days)}
+	}
+	at.EditGroup(state, func(g *fleet.Group) {
+		g.TLS.Stage, g.Certified = fleet.TLSOn, &fleet.Certified{Ends: state.Now.AddDate(1, 0, 0), Issued: []fleet.ClientCertificate{
+			issued("shop", "new", 90), issued("shop", "old", 2), issued("shop", "twin", 90), issued("batch", "gone", -1), issued("cron", "due", 3)}}
+	})
+	var got []string
+	for _, c := range assess.Group(state, at.Group).Certificates {
+		for word, set := range map[string]bool{" expired": c.Expired, " replaced": c.Replaced, " soon": c.Soon} {
+			if set {
+				c.ID += word
+			}
+		}
+		if c.Of == fleet.OfClient {
+			got = append(got, c.ID)
+		}
+	}
+	if want := "gone expired, old replaced, due soon, new replaced, twin"; strings.Join(got, ", ") != want {
+		t.Errorf("got %q, want %s", got, want)
+	}
+}

@@ -78,6 +78,9 @@ func writeInSync(s metrics.Samples, a fleet.Assessment) {
 
 func writeCertificates(s metrics.Samples, now time.Time, all []fleet.CertificateStatus) {
 	for _, c := range all {
+		if c.Replaced || c.Expired && c.Of == fleet.OfClient { // one series for each name that is in use
+			continue
+		}
 		s.With("of", c.Of, "name", c.Name).Gauge("redfleet_certificate_left_seconds", "Time until the certificate expires. The label `of` is instance, client or ca.", c.Ends.Sub(now).Seconds())
 	}
 }

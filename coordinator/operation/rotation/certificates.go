@@ -75,7 +75,9 @@ func followSpec(state fleet.State, o operation.Options) (operation.Step, bool) {
 		}
 		ca, err := o.Certifier.Authority()
 		wanted := state.Spec.CertificatesOf(g)
-		if err != nil || rec.Certified != nil && rec.Certified.Authority == ca && rec.Certified.Equal(wanted) {
+		c := rec.Certified
+		complete := c != nil && len(c.Issued) >= len(c.Clients) // 0.6.0 wrote only Clients
+		if err != nil || complete && c.Authority == ca && c.Equal(wanted) {
 			continue
 		}
 		if s, due := follow(state, rec, wanted, o); due {
@@ -166,8 +168,10 @@ func changeClients(state fleet.State, op fleet.Operation, o operation.Options) (
 	if why := RefusedClients(sec, op.Certify, state); why != "" {
 		return operation.Finish(state, op, true, why+"; nothing was changed")
 	}
+	crowded := len(sec.TLS.Clients) >= maxClients
 	sec.TLS.Clients = slices.DeleteFunc(sec.TLS.Clients, func(c fleet.ClientCertificate) bool {
-		return state.Now.After(c.Ends) && !slices.Contains(op.Certify.Revoke, c.ID)
+		settled := crowded || !c.Revoked.IsZero() || c.Name == op.Certify.Add.Name // else its client may be locked out
+		return state.Now.After(c.Ends) && settled && !slices.Contains(op.Certify.Revoke, c.ID)
 	})
 	for i, c := range sec.TLS.Clients {
 		if slices.Contains(op.Certify.Revoke, c.ID) && c.Revoked.IsZero() {

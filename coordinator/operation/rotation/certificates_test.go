@@ -56,7 +56,8 @@ func (*signer) Summary(sec fleet.Secret) (*fleet.Certified, error) {
 	if slices.ContainsFunc(c.Clients, func(c fleet.ClientCertificate) bool { return c.PEM == "damaged" }) {
 		return nil, errors.New("damaged")
 	}
-	return &fleet.Certified{CertificatesSpec: c.CertificatesSpec, Authority: c.Authority.Chain, Changed: c.Changed, TwoIssuers: len(c.Issuers()) > 1}, nil
+	return &fleet.Certified{CertificatesSpec: c.CertificatesSpec, Authority: c.Authority.Chain, Changed: c.Changed, TwoIssuers: len(c.Issuers()) > 1,
+		Issued: c.Clients}, nil
 }
 
 const asSpec = "certificate update for group main"
@@ -158,6 +159,27 @@ func TestClientsComeAndGo(t *testing.T) {
 		if why := rotation.RefusedClients(sec, add("c", time.Hour), f.W); (why != "") != refused || rotation.RefusedClients(sec, fleet.Certify{Revoke: []string{"b"}}, f.W) != "" {
 			t.Errorf("with %d: %q", valid, why)
 		}
+	}
+}
+
+func TestAnExpiredClientStaysUntilItIsReplaced(t *testing.T) {
+	t.Parallel()
+	f := certified(t)
+	for _, c := range []struct{ id, name, want string }{{"a", "batch", "a"}, {"b", "shop", "ab"}, {"c", "batch", "bc"}} {
+		expired := fleet.ClientCertificate{ID: c.id, Name: c.name, PEM: c.id, Ends: f.Now.Add(-time.Second)}
+		f.rest(f.certify(fleet.Certify{Add: expired}), fleet.OperationDone, "for "+c.name)
+		got := ""
+		for _, client := range f.secrets["main"].TLS.Clients {
+			got += client.ID
+		}
+		if got != c.want {
+			t.Errorf("after adding %s, the group lists %s", c.id, got)
+		}
+	}
+	older := f.W.Groups["main"].Certified // as 0.6.0 wrote it
+	older.Issued, older.Clients = nil, map[string]time.Time{"batch": f.Now, "shop": f.Now}
+	if f.step(); len(f.W.Groups["main"].Certified.Issued) != 2 {
+		t.Errorf("the record was not completed: %+v", f.W.Groups["main"].Certified)
 	}
 }
 

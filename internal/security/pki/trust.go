@@ -95,7 +95,11 @@ func (t *Trust) Summary() *fleet.Certified {
 	s := &fleet.Certified{CertificatesSpec: t.record.CertificatesSpec, Authority: t.ca, Ends: earliestExpiry(t.chain),
 		Changed: t.record.Changed, TwoIssuers: len(t.issuers) > 1, SuppliedCA: t.SuppliedCA()}
 	for _, c := range t.record.Clients {
-		if c.Revoked.IsZero() && c.Ends.After(s.Clients[c.Name]) {
+		if !c.Revoked.IsZero() {
+			continue
+		}
+		s.Issued = append(s.Issued, fleet.ClientCertificate{ID: c.ID, Name: c.Name, Ends: c.Ends})
+		if c.Ends.After(s.Clients[c.Name]) {
 			if s.Clients == nil {
 				s.Clients = map[string]time.Time{}
 			}

@@ -101,16 +101,20 @@ func Leader(w io.Writer, st fleetstatus.Status, s Style) error {
 		"operations wait for a leader")
 }
 
-// certificates returns status lines for certificates that expire soon, or for the next to expire.
+// certificates returns status lines for certificates that have expired or expire soon, or for the next to expire.
 func certificates(all []fleet.CertificateStatus, s Style) string {
 	var lines []string
 	for _, c := range all {
-		if c.Soon {
+		switch {
+		case c.Expired && !c.Replaced:
+			lines = append(lines, s.bad("certificate expired")+": "+certificateOf(c)+", at "+utc(c.Ends))
+		case c.Soon:
 			lines = append(lines, s.warn("certificate expires soon")+": "+certificateOf(c)+", at "+utc(c.Ends))
 		}
 	}
 	if len(lines) == 0 {
-		return s.dim("certificates: next to expire is " + certificateOf(all[0]) + ", at " + utc(all[0].Ends))
+		next := all[max(0, slices.IndexFunc(all, func(c fleet.CertificateStatus) bool { return !c.Expired }))]
+		return s.dim("certificates: next to expire is " + certificateOf(next) + ", at " + utc(next.Ends))
 	}
 	return strings.Join(lines, "\n  ")
 }
