@@ -250,6 +250,7 @@ func History(ctx context.Context, c *admin.Client, _ HistoryRequest, ui admin.UI
 	if err != nil {
 		return nil, err
 	}
+	revisions.AddChanges(list)
 	return &SpecHistory{Fleet: list[len(list)-1].Spec.Fleet.Name, Revisions: list}, nil
 }
 

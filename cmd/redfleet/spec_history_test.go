@@ -39,6 +39,7 @@ func TestSpecHistory(t *testing.T) {
 	if diff := cmp.Diff(want, s.history()); diff != "" {
 		t.Error(diff)
 	}
+	s.run("spec", "history").want(t, exitGood, `main config.timeout: not set → 9`, "")
 	s.run("spec", "diff").want(t, exitGood, `config.timeout: not set → 9`, "")
 	s.run("spec", "diff", "1", "3").want(t, exitGood, "no difference", "")
 	s.run("spec", "show", "2").want(t, exitGood, "hz = ", "")

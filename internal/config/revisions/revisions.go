@@ -36,7 +36,11 @@ type Revision struct {
 	By      string    `json:"by"`
 	Command string    `json:"verb"`
 	// Summary describes the changes from the previous revision.
-	Summary string     `json:"summary"`
+	Summary string `json:"summary"`
+	// Changes has the first 20 changes with their values, and More counts the others. They are omitted if the previous
+	// revision is no longer kept.
+	Changes []Change   `json:"changes,omitempty"`
+	More    int        `json:"more_changes,omitempty"`
 	Spec    fleet.Spec `json:"-"`
 }
 

@@ -49,11 +49,11 @@ func (l Line) Change() string {
 	if l.Key == "" {
 		return displayNames.Replace(l.To)
 	}
-	return fmt.Sprintf("%s: %s → %s", l.Key, l.formatValue(l.From), l.formatValue(l.To))
+	return fmt.Sprintf("%s: %s → %s", l.Key, l.FormatValue(l.From), l.FormatValue(l.To))
 }
 
-// formatValue shows a directive with one value as a plan does, and not as the list in which it is stored.
-func (l Line) formatValue(value string) string {
+// FormatValue shows a directive with one value as a plan does, and not as the list in which it is stored.
+func (l Line) FormatValue(value string) string {
 	var list []string
 	if strings.HasPrefix(l.Key, "config.") && json.Unmarshal([]byte(value), &list) == nil && len(list) == 1 {
 		return quoted(list[0])

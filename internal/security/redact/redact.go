@@ -119,7 +119,12 @@ var (
 
 // IsPlainDirective reports whether a bug report may contain this value of a directive.
 func IsPlainDirective(name, value string) bool {
-	return DirectiveName(name) == name && plainValue.MatchString(value) && !secretDirective.MatchString(name)
+	return !MayBeSecret(name) && plainValue.MatchString(value)
+}
+
+// MayBeSecret reports whether the value of a directive can be a secret, judging by its name.
+func MayBeSecret(directive string) bool {
+	return DirectiveName(directive) != directive || secretDirective.MatchString(directive)
 }
 
 // Spec removes key and channel patterns, the arguments of modules, and the unknown names and free text of directives,

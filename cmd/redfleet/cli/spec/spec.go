@@ -87,7 +87,8 @@ func newHistory(app *cmdutil.App) *cobra.Command {
 		Use:   "history",
 		Short: "List the revisions of the spec: who changed what, and when",
 		Long: fmt.Sprintf(`Every command that changes the spec creates a revision, and the last %d are kept. The last line is the current spec.
-A revision without an author or time was written without a history entry, for example by redfleet recover.`, revisions.MaxRevisions),
+A revision without an author or time was written without a history entry, for example by redfleet recover.
+Values that may contain a secret, such as the arguments of modules, are hidden.`, revisions.MaxRevisions),
 		Example: `  redfleet spec history
   redfleet spec history -o json | jq '.revisions[-1].revision'`,
 	})

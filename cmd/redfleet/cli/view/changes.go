@@ -95,9 +95,31 @@ func Revisions(w io.Writer, list []revisions.Revision, zone *time.Location, s St
 		if !r.At.IsZero() {
 			when = r.At.In(zone).Format(time.DateTime)
 		}
-		t.AppendRow(table.Row{r.Number, orDash(when), orDash(r.By), orDash(r.Command), r.Summary})
+		what := changesOf(r)
+		t.AppendRow(table.Row{r.Number, orDash(when), orDash(r.By), orDash(r.Command), what[0]})
+		for _, line := range what[1:] {
+			t.AppendRow(table.Row{"", "", "", "", line})
+		}
 	}
 	return write(w, "", t)
+}
+
+// changesOf returns a line for each change of a revision, or its summary if the values are no longer known.
+func changesOf(r revisions.Revision) (lines []string) {
+	if len(r.Changes) == 0 {
+		return []string{r.Summary}
+	}
+	for _, c := range r.Changes {
+		if c.Key == "" {
+			lines = append(lines, c.Group+" "+c.To)
+		} else {
+			lines = append(lines, fmt.Sprintf("%s %s: %s → %s", c.Group, c.Key, c.From, c.To))
+		}
+	}
+	if r.More > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more", r.More))
+	}
+	return lines
 }
 
 // writeDrift writes the configuration drift of servers and sentinels.
