@@ -24,10 +24,16 @@ type Endpoint struct {
 	URL string `json:"url,omitempty"`
 	// Note describes what clients need, and which failures the address survives.
 	Note string `json:"note"`
+	// Warnings lists why this address may not work for the user. The top-level list repeats those of the chosen address.
+	Warnings []string `json:"warnings,omitempty"`
+
+	// proxies names the proxies behind the addresses.
+	proxies []string
 }
 
-// The values of Endpoint.Via that the choice of a default depends on.
+// The values of Endpoint.Via that defaults and warnings depend on.
 const (
+	viaCluster  = "cluster"
 	viaDNS      = "dns"
 	viaSentinel = "sentinel"
 	viaMaster   = "master"
@@ -50,7 +56,9 @@ func endpoints(state admin.State, g fleet.GroupSpec, a fleet.Assessment) []Endpo
 	for _, p := range proxies {
 		report := state.Records.Proxies[p.Name].Report
 		needsCertificate := mode.Secure() && !report.OptionalClientCerts
-		add := func(e *Endpoint, host string) { e.add(host, p.Address.Port, p.ReadAddress.Port, needsCertificate) }
+		add := func(e *Endpoint, host string) {
+			e.add(p.Name, host, p.Address.Port, p.ReadAddress.Port, needsCertificate)
+		}
 		if p.Local {
 			add(&local, p.Address.Host)
 			continue
@@ -65,13 +73,13 @@ func endpoints(state admin.State, g fleet.GroupSpec, a fleet.Assessment) []Endpo
 		}
 		add(&proxy, p.Address.Host)
 		add(&outside, p.Outside)
-		outside.add(printableHost(report.Balancer.Host), report.Balancer.Port, report.Balancer.ReadPort, needsCertificate)
+		outside.add(p.Name, printableHost(report.Balancer.Host), report.Balancer.Port, report.Balancer.ReadPort, needsCertificate)
 		if service := fleet.ProxyService(state.Name) + ".service.consul"; len(proxyDNS.Addresses) == 0 {
 			proxyDNS.Addresses = []fleet.Addr{{Host: g.Name + "." + service, Port: p.Address.Port}}
 			proxyDNS.ReadAddresses = []fleet.Addr{{Host: g.Name + "-read." + service, Port: p.ReadAddress.Port}}
 		}
 	}
-	proxyDNS.ClientCertificate = proxy.ClientCertificate
+	proxyDNS.ClientCertificate, proxyDNS.proxies = proxy.ClientCertificate, proxy.proxies
 	direct := directEndpoints(g, a, mode.Switched())
 	all := slices.Concat([]Endpoint{virtual, proxy, proxyDNS, outside}, direct[:1], []Endpoint{local}, direct[1:])
 	if g.IsSynchronous() { // any proxy is a better default than an address without the guarantee
@@ -106,10 +114,11 @@ func printableHost(host string) string {
 }
 
 // add adds a proxy's ports at host, unless that is empty or already listed.
-func (e *Endpoint) add(host string, port, readPort int, needsCertificate bool) {
+func (e *Endpoint) add(proxy, host string, port, readPort int, needsCertificate bool) {
 	if host == "" {
 		return
 	}
+	e.proxies = append(e.proxies, proxy)
 	e.ClientCertificate = e.ClientCertificate || needsCertificate
 	if addr := (fleet.Addr{Host: host, Port: port}); !slices.Contains(e.Addresses, addr) {
 		e.Addresses = append(e.Addresses, addr)
@@ -121,7 +130,7 @@ func (e *Endpoint) add(host string, port, readPort int, needsCertificate bool) {
 // which closes at the end of a change to TLS.
 func directEndpoints(g fleet.GroupSpec, a fleet.Assessment, tls bool) []Endpoint {
 	if g.Topology == fleet.Cluster {
-		seeds := Endpoint{Via: "cluster", TLS: tls, ClientCertificate: tls,
+		seeds := Endpoint{Via: viaCluster, TLS: tls, ClientCertificate: tls,
 			Note: "A cluster-aware client finds all masters from any one of these addresses. Give it several."}
 		for _, s := range a.Shards {
 			if s.Master != nil {

@@ -132,6 +132,7 @@ func describeConnection(state admin.State, r URLRequest) (_ *Connection, chosen 
 	conn := &Connection{Group: r.Group, User: r.User, Endpoints: endpoints(state, g, a), Users: []string{}, Warnings: []string{}}
 	var kinds []string
 	for i, e := range conn.Endpoints {
+		conn.Endpoints[i].Warnings = endpointWarnings(state.Records, g, e, r.User)
 		if e.Via == viaSentinel {
 			conn.MasterName = g.Sentinel.MasterName
 			continue
@@ -149,10 +150,8 @@ func describeConnection(state admin.State, r URLRequest) (_ *Connection, chosen 
 		return nil, chosen, fmt.Errorf("group %s has no master and no proxy; see: redfleet status %[1]s", r.Group)
 	case !found:
 		return nil, chosen, admin.Usagef("--via %s: group %s has no such URL; use one of: %s", r.Via, r.Group, strings.Join(kinds, ", "))
-	case chosen.Via == viaMaster:
-		conn.Warnings = append(conn.Warnings, "this is the address of the current master, which does not survive a failover; "+
-			"for applications, run a proxy")
 	}
+	conn.Warnings = append(conn.Warnings, chosen.Warnings...)
 	if a.InSync != nil {
 		conn.Warnings = append(conn.Warnings, fleetstatus.SynchronousScope)
 	} else if g.IsSynchronous() {

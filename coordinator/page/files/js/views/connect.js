@@ -1,6 +1,7 @@
 // How applications connect to a group: the output of `redfleet url`, as addresses and client code.
 import { get } from '../api.js';
 import { h } from '../dom.js';
+import { underWay } from '../health.js';
 import { model } from '../model.js';
 import { empty, fetched, heading, link, mark, section, table } from '../parts.js';
 import { snippets } from '../snippets.js';
@@ -8,7 +9,8 @@ import { changed } from '../state.js';
 import { sentence } from '../words.js';
 
 /** @import { Content, Group } from '../model.js' */
-/** @typedef {{via: string, addresses: string[], read_addresses?: string[], tls: boolean, client_certificate: boolean, url?: string, note: string}} Endpoint */
+/** @typedef {{via: string, addresses: string[], read_addresses?: string[], tls: boolean, client_certificate: boolean, url?: string,
+ *   note: string, warnings?: string[]}} Endpoint */
 /** @typedef {{via: string, user: string, endpoints: Endpoint[], master_name?: string, users: string[], ca?: string, warnings: string[]}} Connection */
 
 /** @type {Record<string, string>} */
@@ -28,20 +30,29 @@ export function connectView(name) {
   const g = model.groups.get(name);
   if (!g) return [heading(name), empty('This group does not exist, or your token has no access to it.')];
   const user = model.view.user ?? ''; // without a choice, the server chooses
-  // Reading the whole fleet is expensive, so it is repeated only if an address can have changed.
+  // Reading the whole fleet is expensive, so it is repeated only if an address or a user can have changed.
   const stamp = JSON.stringify([user, g.state, g.master, g.shards?.map((s) => s.master), g.tls, g.users,
-    g.proxies?.map((p) => [p.name, p.ok])]);
+    g.proxies?.map((p) => [p.name, p.ok]), model.operations.all().filter((o) => o.groups?.includes(name) && !underWay(o)).map((o) => o.id)]);
   const read = async () => (await get('url', { group: name, ...(user && { user }) })).json();
   return [
     heading(['Connect to ', link('group', name)]),
     fetched('connection', stamp, read, (/** @type {Connection} */ c) => [
-      c.warnings.map((text) => h('p.note.warn.spaced', mark('warn'), h('span', sentence(text)))),
+      groupWarnings(c).map(warning),
       h('div.columns',
         h('div', configuration(g, c), section('Addresses', null, addresses(c))),
         h('div', credentials(g, c), c.ca && authority(c.ca))),
     ]),
   ];
 }
+
+/** @param {string} text */
+const warning = (text) => h('p.note.warn.spaced', mark('warn'), h('span', sentence(text)));
+
+/**
+ * groupWarnings leaves out the warnings of the default address, because another one may be selected.
+ * @param {Connection} c
+ */
+const groupWarnings = (c) => c.warnings.filter((text) => !c.endpoints.some((e) => e.warnings?.includes(text)));
 
 /**
  * choice draws buttons of which one is selected, and keeps the selection in the view's state.
@@ -103,6 +114,7 @@ function configuration(g, c) {
     c.users.length > 0 && choice('user', 'User', ['default', ...c.users], c.user || 'default', String),
     choice('client', 'Client', Object.keys(snippets), client, String),
     h('p.dim', e.note),
+    e.warnings?.map(warning),
     e.url && copyable('URL', e.url),
     copyable('code', snippets[client](target))));
 }
