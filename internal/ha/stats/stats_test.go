@@ -49,6 +49,20 @@ func TestCombine(t *testing.T) {
 	}
 }
 
+func TestFullShards(t *testing.T) {
+	t.Parallel()
+	readings := []Reading{{Addr: addr(1), Shard: 1, Primary: true, Figures: &Figures{Memory: 89, MaxMemory: 100}},
+		{Addr: addr(2), Shard: 2, Primary: true, Figures: &Figures{Memory: 90, MaxMemory: 100}},
+		{Addr: addr(3), Shard: 3, Primary: true, Figures: &Figures{Memory: 90}}}
+	servers := []Server{{Addr: addr(1), Shard: new(1)}, {Addr: addr(2), Shard: new(2)}, {Addr: addr(3), Shard: new(3)}}
+	if diff := cmp.Diff([]int{2}, Combine("main", servers, readings).FullShards); diff != "" {
+		t.Error(diff)
+	}
+	if full := Combine("main", []Server{{Addr: addr(2)}}, readings).FullShards; full != nil {
+		t.Errorf("a group that is no cluster has the full shards %v", full)
+	}
+}
+
 func TestHistory(t *testing.T) {
 	t.Parallel()
 	start := time.Unix(1_800_000_000, 0)

@@ -47,8 +47,7 @@ func figuresRow(f *stats.Figures, s Style, first ...any) table.Row {
 	}
 	memory, hits, lag, latency := size(float64(f.Memory)), "-", "-", "-"
 	if f.MaxMemory > 0 {
-		share := float64(f.Memory) / float64(f.MaxMemory)
-		if memory += " of " + size(float64(f.MaxMemory)); share >= 0.9 {
+		if memory += " of " + size(float64(f.MaxMemory)); f.NearlyFull() {
 			memory = s.warn(memory)
 		}
 	}
@@ -74,8 +73,23 @@ func groupTotals(w io.Writer, groups []stats.Group, s Style) error {
 		if i := slices.IndexFunc(g.Servers, func(server stats.Server) bool { return server.Problem != "" }); i >= 0 {
 			problems += "\n" + s.warn(g.Name+" on "+g.Servers[i].Node+": "+g.Servers[i].Problem)
 		}
+		if full := fullShards(g); full != "" {
+			problems += "\n" + s.warn(g.Name+": "+full)
+		}
 	}
 	return writeLines(w, "", t.Render()+problems)
+}
+
+// fullShards names the shards that are short of memory, unless the total shows it.
+func fullShards(g stats.Group) string {
+	if len(g.FullShards) == 0 || g.Total.NearlyFull() {
+		return ""
+	}
+	var names []string
+	for _, shard := range g.FullShards {
+		names = append(names, fmt.Sprint("shard ", shard))
+	}
+	return "memory is full or nearly full in " + strings.Join(names, ", ")
 }
 
 // statusStats writes the servers of the named group, if all has it.
@@ -103,6 +117,9 @@ func serverStats(w io.Writer, indent string, g stats.Group, s Style) error {
 	if cluster {
 		t.AppendRow(figuresRow(g.Total, s, "total", "masters"))
 	}
+	if full := fullShards(g); full != "" {
+		problems = append(problems, s.warn(full))
+	}
 	return writeLines(w, indent, t.Render()+strings.Join(problems, "\n"))
 }
 
@@ -113,6 +130,7 @@ func sparklines(w io.Writer, g stats.Group, zone *time.Location, s Style) error 
 	perCell := (len(h.Masters) + width - 1) / width
 	step := time.Duration(h.Step) * time.Second
 	t, now := newTable(s, "", "now", "peak", "last "+Age(time.Duration(len(h.Masters))*step)), figuresRow(g.Total, s)
+	current := currentValues(g.Total)
 	for i, series := range []struct {
 		name   string
 		values []*float64
@@ -122,7 +140,7 @@ func sparklines(w io.Writer, g stats.Group, zone *time.Location, s Style) error 
 		{"hits", h.HitRate, percent}, {"evict/s", h.Evictions, quantity}, {"lag", h.Lag, size}, {"latency", h.Latency, microseconds},
 	} {
 		peak := "-"
-		if highest := largest(series.values); highest != nil {
+		if highest := largest(append(slices.Clip(series.values), current[i])); highest != nil {
 			peak = series.format(*highest)
 		}
 		t.AppendRow(table.Row{series.name, now[i], peak, sparkline(series.values, perCell)})
@@ -144,6 +162,21 @@ func sparklines(w io.Writer, g stats.Group, zone *time.Location, s Style) error 
 		notes += "\n" + s.dim(fmt.Sprintf("some totals cover fewer than %d masters", most))
 	}
 	return writeLines(w, "", t.Render()+notes)
+}
+
+// currentValues returns the figures in the order of figuresRow. The history lags behind them by a few seconds.
+func currentValues(f *stats.Figures) [8]*float64 {
+	if f == nil {
+		return [8]*float64{}
+	}
+	optional := func(n *int64) *float64 {
+		if n == nil {
+			return nil
+		}
+		return new(float64(*n))
+	}
+	return [8]*float64{optional(&f.Memory), optional(&f.Keys), &f.Commands, optional(&f.Clients),
+		f.HitRate, &f.Evictions, optional(f.Lag), optional(f.Latency)}
 }
 
 // sparkline draws the largest of every perCell values, on a scale from 0 to the largest of all. A gap is a space.

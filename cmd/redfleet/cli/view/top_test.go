@@ -30,16 +30,16 @@ func TestTop(t *testing.T) {
 	for want, groups := range map[string][]stats.Group{
 		`shop/main  03:04:18
 
-         now               peak  last 20s
-memory   1.5 MiB of 1 GiB  0 B   ▁▁ ▁
-keys     1.2M              0     ▁▁ ▁
-cmd/s    7.5               21k   ▁▃ █
-clients  12                0     ▁▁ ▁
-hits     50.0%             -
-evict/s  0                 0     ▁▁ ▁
+         now               peak     last 20s
+memory   1.5 MiB of 1 GiB  1.5 MiB  ▁▁ ▁
+keys     1.2M              1.2M     ▁▁ ▁
+cmd/s    7.5               21k      ▁▃ █
+clients  12                12       ▁▁ ▁
+hits     50.0%             50.0%
+evict/s  0                 0        ▁▁ ▁
 lag      -                 -
-latency  1.3 ms            -
-                                   F
+latency  1.3 ms            1.3 ms
+                                      F
 F 03:04:11 n1 is master
 
 server  role    memory            keys  cmd/s  clients  hits   evict/s  lag  latency
@@ -54,8 +54,9 @@ Jan  2 03:04:00  n1:6379  12.3 ms  SET "a b" "\x1b[2J"
 group  memory            keys  cmd/s  clients  hits   evict/s  lag  latency
 busy   0 B               0     9999   0        -      0        -    -
 main   1.5 MiB of 1 GiB  1.2M  7.5    12       50.0%  0        -    1.3 ms
+busy: memory is full or nearly full in shard 2
 main on n2: the agent is offline
-`: {g, {Name: "busy", Total: &stats.Figures{Commands: 9999}}},
+`: {g, {Name: "busy", FullShards: []int{2}, Total: &stats.Figures{Commands: 9999}}},
 	} {
 		var got strings.Builder
 		errtest.Must(t, Top(&got, inspect.Top{Fleet: "shop", At: now, Groups: groups}, time.UTC, Style{}))

@@ -11,7 +11,7 @@ import { orDash, percent, quantity, size } from './format.js';
  *   | 'latency_us'} Field
  * @typedef {Record<Field, number | null>} Figures
  * @typedef {{node: string, addr: string, shard?: number, role?: string, figures: Figures | null, problem?: string}} Server
- * @typedef {{name: string, total: Figures | null, servers: Server[]}} Totals
+ * @typedef {{name: string, total: Figures | null, servers: Server[], full_shards?: number[]}} Totals
  */
 
 export const refreshMs = 5000;
@@ -26,15 +26,22 @@ export const reader = (command, group) => async () => (await get(command, group 
 /**
  * Shows memory against its limit, in colour if it is nearly full. A cluster is as full as its fullest master.
  * @param {Figures | null | undefined} figures
- * @param {Server[]} [servers] whose total the figures are
+ * @param {Partial<Totals>} [group] whose total the figures are
  */
-export function memory(figures, servers = []) {
+export function memory(figures, { servers = [], full_shards: full } = {}) {
   if (!figures?.maxmemory_bytes) return orDash(figures?.memory_bytes, size);
   const all = [figures, ...servers.filter((s) => s.role === 'master').map((s) => s.figures)];
   const share = Math.max(...all.map((f) => (f?.maxmemory_bytes ? Number(f.memory_bytes) / f.maxmemory_bytes : 0)));
   const used = orDash(figures.memory_bytes, size);
+  const limit = ` of ${size(figures.maxmemory_bytes)}`;
+  const tone = share < 0.98 ? 'warn' : 'bad';
+  if (full && Number(figures.memory_bytes) < 0.9 * figures.maxmemory_bytes) { // the total would hide them
+    const names = `${full.length === 1 ? 'shard' : 'shards'} ${full.join(', ')}`;
+    return h('span', { title: `Full or nearly full: ${names}. All shards together use ${used}${limit}.` },
+      status(tone, full.length > 2 ? `${full.length} shards` : names), h('span.dim', full.length > 1 ? ' over 90%' : ` at ${percent(share)}`));
+  }
   return h('span', { title: `${all.length > 2 ? 'The fullest master uses ' : ''}${percent(share)} of maxmemory` },
-    share < 0.9 ? used : status(share < 0.98 ? 'warn' : 'bad', used), h('span.dim', ` of ${size(figures.maxmemory_bytes)}`));
+    share < 0.9 ? used : status(tone, used), h('span.dim', limit));
 }
 
 /** Returns a function that gives a group's memory, keys and load as cells. Each update queries every agent, so a large fleet has fewer. */
@@ -46,7 +53,8 @@ export function fleetFigures() {
     fetched('top', stamp, reader('top'), (/** @type {{groups: Totals[]}} */ top) => { ({ groups } = top); });
   }
   return (/** @type {string} */ name) => {
-    const { total, servers } = groups.find((g) => g.name === name) ?? {};
-    return [memory(total, servers), orDash(total?.keys, quantity), orDash(total?.commands_per_s, quantity)];
+    const group = groups.find((g) => g.name === name);
+    const total = group?.total;
+    return [memory(total, group), orDash(total?.keys, quantity), orDash(total?.commands_per_s, quantity)];
   };
 }

@@ -16,7 +16,7 @@ import { microseconds, orDash, percent, quantity, size } from './format.js';
  * @typedef {import('./figures.js').Server} Server
  * @typedef {{at: string, node: string, addr: string, duration_us: number, command: string, arguments?: string[], client?: string,
  *   client_name?: string, proxy?: string, maybe_proxy?: string}} SlowEntry
- * @typedef {{name: string, total: Figures | null, servers: Server[], history: History, slow?: SlowEntry[]}} Group
+ * @typedef {import('./figures.js').Totals & {history: History, slow?: SlowEntry[]}} Group
  * @typedef {{field: Field, title: string, column: string, format: (n: number) => string, ceiling: (highest: number) => number}} Metric
  */
 
@@ -58,7 +58,7 @@ export function statistics(name) {
     return chartGrid(group);
   });
   const total = group?.total ?? null;
-  const figures = metrics.map((m) => h('div', { key: m.field }, h('dt', m.title), h('dd', figure(total, m, group?.servers))));
+  const figures = metrics.map((m) => h('div', { key: m.field }, h('dt', m.title), h('dd', figure(total, m, group))));
   const sections = [
     section('Statistics', h('span.chart-key.dim', h('span.failover', 'failover'), h('span.operation', 'operation')), charts),
     group && section('Servers', null, paged('servers', group.servers, serverTable, 'No server is running.', 20)),
@@ -70,13 +70,14 @@ export function statistics(name) {
 /**
  * @param {Figures | null} figures
  * @param {Metric} metric
- * @param {Server[]} [servers] whose total the figures are
+ * @param {Group} [group] whose total the figures are
  */
-const figure = (figures, { field, format }, servers) => (
-  field === 'memory_bytes' ? memory(figures, servers) : orDash(figures?.[field], format));
+const figure = (figures, { field, format }, group) => (
+  field === 'memory_bytes' ? memory(figures, group) : orDash(figures?.[field], format));
 
 /** @param {Group} group */
-function chartGrid({ total, servers, history }) {
+function chartGrid(group) {
+  const { total, history } = group;
   const start = Date.parse(history.start) / 1000;
   const times = history.masters.map((_, i) => start + i * history.step_s);
   const most = Math.max(...history.masters);
@@ -86,7 +87,7 @@ function chartGrid({ total, servers, history }) {
     /** @type {import('./chart.js').Chart} */
     const value = { times, values: history[field], limits, marks: history.marks, format, ceiling };
     return h('figure.panel', { key: field, 'data-chart': field },
-      h('figcaption', h('span.dim', title), h('strong', figure(total, metric, servers))),
+      h('figcaption', h('span.dim', title), h('strong', figure(total, metric, group))),
       h('stats-chart', { value, role: 'img', 'aria-label': `${title} in the last hour` }));
   };
   return [
