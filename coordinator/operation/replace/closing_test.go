@@ -47,7 +47,7 @@ func TestClosingWaitsForEachStage(t *testing.T) {
 	f.becomes(on(four, three))
 	want := "the sentinels start to log in to each other\nredfleet starts to log in to the sentinels\n" +
 		"the sentinels start to require a password\n" +
-		"change of members and sentinels of group main completed (operation " + id + ")\n"
+		"reconfiguration of group main completed (operation " + id + ")\n"
 	if d := cmp.Diff(want, f.trace()); d != "" {
 		t.Error(d)
 	}

@@ -14,7 +14,7 @@ func Reshape() operation.Kind {
 	return operation.Kind{
 		Name: fleet.OperationReshape, Phases: []fleet.OperationPhase{fleet.OperationRunning}, Next: reshape, Inherits: true, Undo: fleet.GroupSpec.WithShapeOf,
 		Describe: func(op fleet.Operation) string {
-			return "change of members and sentinels of " + strings.Join(op.Groups, ", ")
+			return "reconfiguration of " + strings.Join(op.Groups, ", ")
 		},
 	}
 }
@@ -103,7 +103,7 @@ func reshaped(state fleet.State, op fleet.Operation, away []string) (operation.S
 	if len(groups) == 0 {
 		return operation.Finish(state, op, true, "no longer serving: "+strings.Join(gone, ", "))
 	}
-	outcome := "members and sentinels of " + strings.Join(groups, ", ") + " match the spec"
+	outcome := "reconfigured " + strings.Join(groups, ", ") + " as in the spec"
 	if len(away) > 0 {
 		outcome += "; down or not reporting, to be updated on return: " + strings.Join(away, ", ")
 	}
@@ -112,7 +112,7 @@ func reshaped(state fleet.State, op fleet.Operation, away []string) (operation.S
 	}
 	s, due := operation.Finish(state, op, false, outcome)
 	for _, name := range groups {
-		s.Events = append(s.Events, operation.Completed(state, name, op, "change of members and sentinels", outcome))
+		s.Events = append(s.Events, operation.Completed(state, name, op, "reconfiguration", outcome))
 	}
 	return s, due
 }

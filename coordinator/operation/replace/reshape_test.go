@@ -73,10 +73,10 @@ func TestReshape(t *testing.T) {
 			f.report()
 			id := f.apply(c.want)
 			f.becomes(c.want)
-			if d := cmp.Diff(c.trace+"change of members and sentinels of group main completed (operation r00)\n", f.trace()); d != "" || f.moves != c.moves {
+			if d := cmp.Diff(c.trace+"reconfiguration of group main completed (operation r00)\n", f.trace()); d != "" || f.moves != c.moves {
 				t.Errorf("after %d failovers:\n%s", f.moves, d)
 			}
-			if op, a := f.W.Operations[id], assess.Group(f.W, at.Group); op.Refused || op.Outcome != "members and sentinels of main match the spec" || !assess.Verified(a) {
+			if op, a := f.W.Operations[id], assess.Group(f.W, at.Group); op.Refused || op.Outcome != "reconfigured main as in the spec" || !assess.Verified(a) {
 				t.Errorf("%+v; %s", op, a.Reason)
 			}
 		})
@@ -278,12 +278,12 @@ func TestTwoOperators(t *testing.T) {
 	f.until("the other one has its settings", func() bool { return f.W.Groups["other"].Members.Monitor.ParallelSyncs == 1 })
 	f.waits(id, "group main: waiting for the server on n4 (it is stuck)")
 	delete(f.W.Groups, at.Group)
-	if f.step(); f.W.Operations[id].Outcome != "members and sentinels of other match the spec; skipped, no longer serving: main" {
+	if f.step(); f.W.Operations[id].Outcome != "reconfigured other as in the spec; skipped, no longer serving: main" {
 		t.Errorf("%+v", f.W.Operations[id])
 	}
 	id = f.apply(on(three, three, other, retuned))
 	f.W.Spec.Spec.Groups = f.W.Spec.Spec.Groups[:1]
-	if f.step(); !f.W.Operations[id].Refused || kinds.All().DescribeProgress(f.W.Operations[id]) != "change of members and sentinels of other: done; no longer serving: other" {
+	if f.step(); !f.W.Operations[id].Refused || kinds.All().DescribeProgress(f.W.Operations[id]) != "reconfiguration of other: done; no longer serving: other" {
 		t.Errorf("%+v", f.W.Operations[id])
 	}
 }
