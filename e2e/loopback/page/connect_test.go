@@ -5,6 +5,7 @@ package page
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
@@ -24,6 +25,7 @@ func TestConnectLong(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "--tls", "--proxy", "--coordinators", "3")
 	s.Run("apply", s.AppendFile("spec.toml", shopUser), "--yes", "--wait")
+	s.Run("tls", "issue", "main", "batch", "--for", "1s", "--wait")
 	s.Run("tls", "issue", "main", "shop", "--for", "3d", "--wait")
 	s.Run("verify", "--wait")
 	s.Go("#/group/main")
@@ -43,8 +45,17 @@ func TestConnectLong(t *testing.T) {
 	s.screenshot("connect")
 
 	s.Click(`nav a[href="#/certificates"]`)
-	s.Await(pagetest.HasText(`[data-certificate="client"]:first-child`, "expires soon"))
-	checkCondition(t, s.Page, "all certificates are listed", `document.querySelectorAll('[data-certificate]').length === 8`)
+	s.Await(pagetest.HasText(`[data-certificate="client"]:nth-child(2)`, "expires soon"))
+	s.Run("tls", "issue", "main", "shop", "--out", "renewed", "--wait")
+	s.Await(pagetest.HasText(`[data-certificate="client"]:nth-child(2)`, "a newer one exists"))
+	checkCondition(t, s.Page, "the expired one stays", pagetest.HasText(`[data-certificate="client"]:first-child`, "expired"))
+	checkCondition(t, s.Page, "all certificates are listed", `document.querySelectorAll('[data-certificate]').length === 10`)
+	if status := s.Run("status", "main"); !strings.Contains(status, "certificate expired: client batch") {
+		t.Errorf("status:\n%s", status)
+	}
+	saveForReview(t, s.Page, "certificates", 1280, 800, "light")
+	s.Run("tls", "revoke", "main", "batch", "--yes", "--wait")
+	s.Await("!" + pagetest.HasText("main", "batch"))
 	s.Go("#/nodes")
 	s.Await(`document.querySelectorAll('[data-coordinator]').length === 3`)
 	checkCondition(t, s.Page, "one leads", `document.querySelectorAll('[data-coordinator][data-leader]').length === 1`)

@@ -167,7 +167,7 @@ func TestEveryTextLong(t *testing.T) {
 	group := modelGroup(markup, fleet.GroupDegraded, markup, "constructor")
 	group.Spec.Users = []fleet.UserSpec{{Name: "checkout", Commands: []string{"+get", markup}, Password: fleet.PasswordSpec{File: "/checkout.pass"}}}
 	group.Failed = []fleet.Check{{Name: markup, Seen: markup, Want: markup}}
-	group.Backup = &fleet.BackupStatus{Backups: fleet.Backups{To: markup, Error: "found " + markup}}
+	group.Backup = &fleet.BackupStatus{State: fleet.BackupsFailing, Backups: fleet.Backups{To: markup, Error: "found " + markup}}
 	group.Certificates = []fleet.CertificateStatus{{Of: fleet.OfClient, Name: markup, Ends: time.Now()}}
 	group.Proxies = []fleet.ProxyStatus{{Name: markup, State: "astray", Why: markup}}
 	m := newModel(t, api.Snapshot{

@@ -27,7 +27,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-var _ = errors.Join // only some code needs it
+var _, _, _ = errors.Join, tls.Dial, x509.NewCertPool // only some code needs them
 
 func run(password string) error {
 %s
@@ -69,11 +69,12 @@ for key in a b c; do echo "$PASSWORD" | cli set $key 1 | grep -q OK || exit 1; d
 echo "$PASSWORD" | cli acl whoami
 `
 
-// runSnippets runs the code that the Connect view shows for a user of a TLS group, with each client and address, in
-// the directory main-USER. Each program writes a key in every shard, and prints its user.
+// runSnippets runs the code that the Connect view shows for a user, with each client and address, in the directory
+// main-USER, which has any certificates. Each program writes a key in every shard, and prints its user.
 func (s *site) runSnippets(user, password string, vias ...string) {
 	s.t.Helper()
 	dir := filepath.Join(s.WorkDir, "main-"+user)
+	errtest.Must(s.t, os.MkdirAll(dir, 0o700))
 	root, err := filepath.Abs("../../..")
 	errtest.Must(s.t, err)
 	modules := fleettest.Exec(exec.CommandContext(s.t.Context(), filepath.Join(root, ".ci/fetch/node-clients"))).Must(s.t)

@@ -25,7 +25,6 @@ function tabs(current) {
     return bad.length + warn.length > 0 && status(bad.length ? 'bad' : 'warn', number(bad.length + warn.length));
   };
   const running = [...state.operations.values()].filter(underWay);
-  const backups = state.groups.all().filter((g) => g.backup);
   const certificates = state.groups.all().flatMap((g) => g.certificates ?? []);
   const tab = (path, label, badge) => h('a', { key: path, href: `#/${path}`, 'aria-current': path === current && 'page' }, label, badge);
   return h('nav', { 'aria-label': 'Views' },
@@ -33,7 +32,7 @@ function tabs(current) {
     tab('nodes', 'Nodes', sickOf(state.nodes, nodeTone)),
     tab('operations', 'Operations', running.length > 0 && status(sickFirst(running, operationTone).map(operationTone)[0], number(running.length))),
     tab('events', 'Events'),
-    backups.length > 0 && tab('backups', 'Backups', sickOf(backups, (g) => backupHealth(g).tone)),
+    tab('backups', 'Backups', sickOf(state.groups, (g) => backupHealth(g).tone)),
     certificates.length > 0 && tab('certificates', 'Certificates', sickOf(certificates, (c) => certificateHealth(c).tone)),
     may('spec show') && tab('settings', 'Settings'),
     may('audit') && tab('audit', 'Audit'));

@@ -13,12 +13,14 @@ import { state } from './state.js';
  * @property {number} count
  * @property {BackupSummary} [last]
  * @property {BackupSummary} [proven]
- * @property {boolean} late
+ * @property {'failing' | 'late' | 'none' | 'unverified' | 'verified'} state
+ * @property {string} [every]
  * @property {boolean} [log_followed]
  * @property {string} [error]
  */
 
-/** @typedef {{of: 'instance' | 'client' | 'ca', name: string, ends: string, soon: boolean}} Certificate */
+/** @typedef {{of: 'instance' | 'client' | 'ca', name: string, ends: string, soon: boolean, expired?: boolean,
+ *   id?: string, replaced?: boolean}} Certificate */
 /** @typedef {{name: string, seen: string, want: string}} Check */
 
 /**
