@@ -37,11 +37,11 @@ type Revision struct {
 	Command string    `json:"verb"`
 	// Summary describes the changes from the previous revision.
 	Summary string `json:"summary"`
-	// Changes has the first 20 changes with their values, and More counts the others. They are omitted if the previous
-	// revision is no longer kept.
-	Changes []Change   `json:"changes,omitempty"`
-	More    int        `json:"more_changes,omitempty"`
-	Spec    fleet.Spec `json:"-"`
+	// Changes has the first 20 changes with their values. It is omitted if the previous revision is no longer kept.
+	Changes []Change `json:"changes,omitempty"`
+	// More is the number of further changes.
+	More int        `json:"more_changes,omitempty"`
+	Spec fleet.Spec `json:"-"`
 }
 
 // record is the stored form of a revision.
