@@ -82,7 +82,8 @@ func TestEachClientCertificateIsListed(t *testing.T) {
 	}
 	at.EditGroup(state, func(g *fleet.Group) {
 		g.TLS.Stage, g.Certified = fleet.TLSOn, &fleet.Certified{Ends: state.Now.AddDate(1, 0, 0), Issued: []fleet.ClientCertificate{
-			issued("shop", "new", 90), issued("shop", "old", 2), issued("shop", "twin", 90), issued("batch", "gone", -1), issued("cron", "due", 3)}}
+			issued("shop", "new", 90), issued("shop", "old", 2), issued("shop", "twin", 90),
+			issued("batch", "gone", -1), issued("cron", "due", 3)}}
 	})
 	var got []string
 	for _, c := range assess.Group(state, at.Group).Certificates {

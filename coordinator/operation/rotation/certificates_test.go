@@ -56,8 +56,8 @@ func (*signer) Summary(sec fleet.Secret) (*fleet.Certified, error) {
 	if slices.ContainsFunc(c.Clients, func(c fleet.ClientCertificate) bool { return c.PEM == "damaged" }) {
 		return nil, errors.New("damaged")
 	}
-	return &fleet.Certified{CertificatesSpec: c.CertificatesSpec, Authority: c.Authority.Chain, Changed: c.Changed, TwoIssuers: len(c.Issuers()) > 1,
-		Issued: c.Clients}, nil
+	return &fleet.Certified{CertificatesSpec: c.CertificatesSpec, Authority: c.Authority.Chain, Changed: c.Changed,
+		TwoIssuers: len(c.Issuers()) > 1, Issued: c.Clients}, nil
 }
 
 const asSpec = "certificate update for group main"

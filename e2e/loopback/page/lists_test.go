@@ -31,7 +31,8 @@ func TestBackupsAndHistoryLong(t *testing.T) {
 	s.Click(`nav a[href="#/backups"]`)
 	s.Await(pagetest.HasText(row, "no backups"))
 	store := t.TempDir()
-	s.Run("apply", s.AppendFile("spec.toml", fmt.Sprintf("\n[group.backup]\nto = %q\nevery = \"1d\"\nprove = \"never\"\n", store)), "--yes", "--wait")
+	s.Run("apply", s.AppendFile("spec.toml", fmt.Sprintf("\n[group.backup]\nto = %q\nevery = \"1d\"\nprove = \"never\"\n", store)),
+		"--yes", "--wait")
 	s.Await(pagetest.HasText(row+" .status", "not verified"))
 
 	testFile := filepath.Join(store, "lab/main/write-test")
@@ -57,7 +58,8 @@ func TestFullShardAndSlotMapLong(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "--topology", "cluster")
 	const rules = `["+@all", "-cluster"]`
-	s.Run("apply", s.AppendFile("spec.toml", "\n[group.config]\nmaxmemory = \"32mb\"\n"+strings.Replace(shopUser, `["+@all"]`, rules, 1)), "--yes", "--wait")
+	s.Run("apply", s.AppendFile("spec.toml", "\n[group.config]\nmaxmemory = \"32mb\"\n"+strings.Replace(shopUser, `["+@all"]`, rules, 1)),
+		"--yes", "--wait")
 	const warning = "may not query the slot map"
 	s.Go("#/connect/main")
 	s.Await(pagetest.Has(`[data-user="shop"]`) + "&& !" + pagetest.HasText("main", warning))

@@ -17,10 +17,12 @@ func TestChangesHaveValuesButNoSecrets(t *testing.T) {
 	before := fleet.GroupSpec{Name: "g", Modules: []string{"search"},
 		Config: fleet.Directives{"maxmemory": {"1gb"}, "search.key": {"old secret"}}}
 	after := fleet.GroupSpec{Name: "g", Modules: []string{"search KEY secret"},
-		Config: fleet.Directives{"maxmemory": {"2gb"}, "search.key": {"new secret"}, "unheard-of": {"secret"}, "notify-keyspace-events": {"KEA"}}}
+		Config: fleet.Directives{"maxmemory": {"2gb"}, "search.key": {"new secret"},
+			"unheard-of": {"secret"}, "notify-keyspace-events": {"KEA"}}}
 	list := []Revision{revisionOf(1, before), revisionOf(2, after)}
 	AddChanges(list)
-	want := []Change{{"g", "", "", "added"}, {"g", "config.maxmemory", "1gb", "2gb"}, {"g", "config.notify-keyspace-events", "not set", "KEA"},
+	want := []Change{{"g", "", "", "added"}, {"g", "config.maxmemory", "1gb", "2gb"},
+		{"g", "config.notify-keyspace-events", "not set", "KEA"},
 		{"g", "config.search.key", "(hidden)", "(hidden)"}, {"g", "config.unheard-of", "not set", "(hidden)"},
 		{"g", "modules", `["search"]`, "(hidden)"}}
 	if diff := cmp.Diff(want, append(list[0].Changes, list[1].Changes...)); diff != "" {

@@ -47,7 +47,8 @@ func TestWriteTestInS3(t *testing.T) {
 			err = s.TestWrite(t.Context(), "test")
 			mu.Lock()
 			defer mu.Unlock()
-			if (err == nil) != (c.problem == "") || !strings.Contains(fmt.Sprint(err), c.problem) || strings.Join(changes, " ") != c.changes {
+			if (err == nil) != (c.problem == "") || !strings.Contains(fmt.Sprint(err), c.problem) ||
+				strings.Join(changes, " ") != c.changes {
 				t.Errorf("the error is %v, and the bucket got %q", err, changes)
 			}
 		})

@@ -38,7 +38,8 @@ export function memory(figures, { servers = [], full_shards: full } = {}) {
   if (full && Number(figures.memory_bytes) < 0.9 * figures.maxmemory_bytes) { // the total would hide them
     const names = `${full.length === 1 ? 'shard' : 'shards'} ${full.join(', ')}`;
     return h('span', { title: `Full or nearly full: ${names}. All shards together use ${used}${limit}.` },
-      status(tone, full.length > 2 ? `${full.length} shards` : names), h('span.dim', full.length > 1 ? ' over 90%' : ` at ${percent(share)}`));
+      status(tone, full.length > 2 ? `${full.length} shards` : names),
+      h('span.dim', full.length > 1 ? ' over 90%' : ` at ${percent(share)}`));
   }
   return h('span', { title: `${all.length > 2 ? 'The fullest master uses ' : ''}${percent(share)} of maxmemory` },
     share < 0.9 ? used : status(tone, used), h('span.dim', limit));

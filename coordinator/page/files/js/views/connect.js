@@ -32,7 +32,8 @@ export function connectView(name) {
   const user = model.view.user ?? ''; // without a choice, the server chooses
   // Reading the whole fleet is expensive, so it is repeated only if an address or a user can have changed.
   const stamp = JSON.stringify([user, g.state, g.master, g.shards?.map((s) => s.master), g.tls, g.users,
-    g.proxies?.map((p) => [p.name, p.ok]), model.operations.all().filter((o) => o.groups?.includes(name) && !underWay(o)).map((o) => o.id)]);
+    g.proxies?.map((p) => [p.name, p.ok]),
+    model.operations.all().filter((o) => o.groups?.includes(name) && !underWay(o)).map((o) => o.id)]);
   const read = async () => (await get('url', { group: name, ...(user && { user }) })).json();
   return [
     heading(['Connect to ', link('group', name)]),

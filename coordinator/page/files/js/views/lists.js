@@ -91,7 +91,8 @@ function storedBackups(group) {
  */
 const backupTable = (backups) => table(['Backup.lead', 'State.state', 'Time.tight', 'Keys.end', 'Size.end'], backups.map((b) => {
   const problem = b.problem || b.proof?.problem;
-  const loss = b.key_loss && `the last backup before a fall from ${number(b.key_loss.keys_before)} to ${count(b.key_loss.keys_after, 'key')}; `
+  const loss = b.key_loss && `the last backup before a fall from ${number(b.key_loss.keys_before)} `
+    + `to ${count(b.key_loss.keys_after, 'key')}; `
     + `the default retention keeps it until ${clock(b.key_loss.kept_until, now())}`;
   const [tone, word] = problem ? ['bad', 'unusable'] : b.proof?.ok ? ['good', 'verified'] : ['idle', 'not verified'];
   return {

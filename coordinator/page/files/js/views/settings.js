@@ -8,15 +8,16 @@ import { newestEvent } from './events.js';
 /** changes shows the old and new values of a revision, or its summary if they are no longer known. */
 function changes(r) {
   if (!r.changes) return h('p', r.summary);
-  return [r.changes.map((c) => h('p', { 'data-change': c.key }, `${c.group} `, c.key ? [h('code', c.key), `: ${c.from} → ${c.to}`] : c.to)),
-    r.more_changes > 0 && h('p.dim', `and ${count(r.more_changes, 'more change')}`)];
+  const line = (c) => h('p', { 'data-change': c.key }, `${c.group} `, c.key ? [h('code', c.key), `: ${c.from} → ${c.to}`] : c.to);
+  return [r.changes.map(line), r.more_changes > 0 && h('p.dim', `and ${count(r.more_changes, 'more change')}`)];
 }
 
 export function settingsView() {
   const spec = async () => (await get('spec/show', { output: 'table' })).text();
   const history = async () => (await (await get('spec/history')).json()).revisions.reverse();
   const revisions = (some) => h('ul.list.panel', some.map((r) => h('li', { key: r.revision },
-    h('p.line', h('span.name', `Revision ${r.revision}`), h('span.dim', time(r.at))), changes(r), r.by && h('p.dim.fine', `${r.verb}, by ${r.by}`))));
+    h('p.line', h('span.name', `Revision ${r.revision}`), h('span.dim', time(r.at))),
+    changes(r), r.by && h('p.dim.fine', `${r.verb}, by ${r.by}`))));
   return [
     heading('Settings'),
     h('p.verdict', 'To change settings, edit the spec file and run ', h('code', 'redfleet apply'), '.'),
