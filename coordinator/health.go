@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/drain"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/ha/replay"
 )
 
 // healthTracker turns changes in the health of nodes and groups into events, one for each change.
@@ -19,11 +21,41 @@ type healthTracker struct {
 	offline map[string]bool
 	masters masterTracker
 	outages outageTracker
+	// began is the start of the term.
+	began time.Time
 }
+
+// takeoverTime is how long a new leader needs to notice what happened before its term.
+const takeoverTime = 15 * time.Second
 
 func newHealthTracker() healthTracker {
 	return healthTracker{groups: map[string]fleet.Assessment{}, offline: map[string]bool{}, outages: outageTracker{},
 		masters: masterTracker{master: map[string]string{}, unrecorded: map[string]fleet.Event{}}}
+}
+
+// recall continues from what earlier leaders recorded. history is keyed by ID.
+func (h *healthTracker) recall(history map[string]fleet.Event, now time.Time) {
+	h.began = now
+	for _, id := range slices.Sorted(maps.Keys(history)) {
+		e := history[id]
+		h.outages.apply(e)
+		if e.Code == fleet.CodeNodeOffline || e.Code == fleet.CodeNodeOnline {
+			h.offline[e.Node] = e.Code == fleet.CodeNodeOffline
+		}
+	}
+}
+
+// backdate gives the events of an update the times at which the agents first saw the fault. Without a leader, as after the
+// loss of its node, a fault goes unrecorded for a while.
+func (h *healthTracker) backdate(events []fleet.Event, state fleet.State, history func() map[string]fleet.Event) {
+	for i, e := range events {
+		switch {
+		case e.Code == fleet.CodeNodeOffline:
+			events[i].At = replay.OfflineSince(history(), e.Node, state.Reports[e.Node].Report.At, e.At)
+		case e.Outage != "" && e.Outage != fleet.OutageOver && e.At.Sub(h.began) < takeoverTime:
+			events[i].At = cmp.Or(replay.UnrecordedSince(replay.ByGroup(history())[e.Group], e.At), e.At)
+		}
+	}
 }
 
 // update takes the assessments of state. It returns an event for each node that was lost or has returned, and then for each group that
@@ -36,9 +68,6 @@ func (h *healthTracker) update(state fleet.State, all []fleet.Assessment, now ti
 		h.masters.observeGroup(a, recorded && rec.Phase != fleet.PhaseServing, now)
 	}
 	events := h.nodeEvents(state, now)
-	if len(previous) == 0 { // the previous leader has reported these, unless it was lost with the node
-		return slices.DeleteFunc(h.outages.mark(state, all, events, now), func(e fleet.Event) bool { return e.Outage == "" })
-	}
 	headlines := events
 	for _, a := range all {
 		before, known := previous[a.Name]
@@ -80,6 +109,8 @@ func (h *healthTracker) nodeEvents(state fleet.State, now time.Time) (events []f
 			}
 		}
 		switch {
+		case h.offline[node] && state.Silent == nil && now.Sub(h.began) < takeoverTime:
+			continue // until Consul's checks have been read, a dead node's session makes it look online
 		case h.offline[node]:
 			delete(h.offline, node)
 			e.What, e.Code = "node "+node+" is back online", fleet.CodeNodeOnline

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -43,5 +44,36 @@ func TestLostNodeIsOneHeadline(t *testing.T) {
 		if diff := cmp.Diff(c.want, got); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
+	}
+}
+
+// TestNewLeaderDatesWhatItFinds covers the loss of the previous leader's node, while another node was already offline.
+func TestNewLeaderDatesWhatItFinds(t *testing.T) {
+	t.Parallel()
+	now := at.Now().Add(20 * time.Second)
+	failed := at.Now().Add(time.Second)
+	history := map[string]fleet.Event{
+		"1": {At: at.Now().Add(-time.Hour), Node: "n3", Group: at.Group, Code: fleet.CodeNodeOffline},
+		"2": {Group: at.Group, Marks: []fleet.TraceEvent{{At: failed, Word: fleet.MarkLinkLost, Of: "n2", To: "n1"}}},
+	}
+	h, state := newHealthTracker(), at.Healthy(fleet.Sentinel, 3)
+	h.recall(history, now)
+	state.Silent = nil
+	if events := h.update(state, assess.Fleet(state), now); len(events) > 0 {
+		t.Errorf("before Consul's checks were read: %+v", events)
+	}
+	state = at.Healthy(fleet.Sentinel, 3)
+	for _, node := range []string{"n1", "n3"} {
+		at.Silence(state, node)
+		at.Kill(state, node)
+	}
+	events := h.update(state, assess.Fleet(state), now)
+	h.backdate(events, state, func() map[string]fleet.Event { return history })
+	var got []string
+	for _, e := range events {
+		got = append(got, e.What+" "+now.Sub(e.At).String()+" ago")
+	}
+	if diff := cmp.Diff([]string{"node n1 is offline 19s ago", "group main: state is down, was serving 19s ago"}, got); diff != "" {
+		t.Error(diff)
 	}
 }

@@ -16,7 +16,7 @@ const (
 	// The newest recentTraces trace events are always kept, since their failover may not be recorded
 	// yet.
 	recentTraces = 100
-	// Trace events within failoverWindow of a failover are pruned last.
+	// Trace events within failoverWindow of a failover, or of a group going down, are pruned last.
 	failoverWindow = 2 * time.Minute
 )
 
@@ -35,7 +35,7 @@ func (known *history) expiredKeys(keys fleet.Keys, entries []consul.Entry) []str
 		e, read := (*known)[entry.Key]
 		if !read {
 			whole, _ := records.Decode[fleet.Event](entry.Key, entry.Value) // an unreadable event ages out normally
-			e = fleet.Event{At: whole.At, Group: whole.Group, Kind: whole.Kind, Audit: whole.Audit}
+			e = fleet.Event{At: whole.At, Group: whole.Group, Kind: whole.Kind, Outage: whole.Outage, Audit: whole.Audit}
 		}
 		now[entry.Key] = e
 		if e.IsAuditedRead() {
@@ -46,7 +46,7 @@ func (known *history) expiredKeys(keys fleet.Keys, entries []consul.Entry) []str
 			traceEvents = append(traceEvents, entry.Key)
 			continue
 		}
-		if own = append(own, entry.Key); e.Kind == fleet.EventFailover {
+		if own = append(own, entry.Key); e.Kind == fleet.EventFailover || e.Outage == fleet.OutageDown {
 			moved[e.Group] = append(moved[e.Group], e.At)
 		}
 	}

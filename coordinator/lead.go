@@ -319,11 +319,14 @@ func (t *term) setHalted(reason string) {
 // healthEvents returns the events for changes in health and alerts since the last pass.
 func (t *term) healthEvents(ctx context.Context, entries []consul.Entry, state fleet.State) (events []fleet.Event) {
 	if !t.awaitsReports(state) {
+		history := sync.OnceValue(func() map[string]fleet.Event { return records.Events(t.keys, "", entries) })
 		if len(t.health.groups) == 0 {
-			t.health.outages.recall(records.Events(t.keys, "", entries))
+			t.health.recall(history(), t.now())
 		}
 		groups := assess.Fleet(state)
-		events = slices.Concat(t.health.update(state, groups, t.now()), t.alertEvents(ctx, state, groups))
+		events = t.health.update(state, groups, t.now())
+		t.health.backdate(events, state, history)
+		events = append(events, t.alertEvents(ctx, state, groups)...)
 	}
 	return append(events, t.health.masters.dueEvents(t.keys, entries, t.now())...)
 }

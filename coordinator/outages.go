@@ -1,8 +1,8 @@
 package coordinator
 
 import (
-	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
@@ -13,13 +13,6 @@ import (
 // outageTracker holds the stage of each current outage, by group. An outage begins when a group is degraded or down for
 // a reason that no operation or drain explains, and lasts until the group is healthy.
 type outageTracker map[string]fleet.OutageStage
-
-// recall continues the outages that earlier leaders recorded. events is keyed by ID.
-func (o outageTracker) recall(events map[string]fleet.Event) {
-	for _, id := range slices.Sorted(maps.Keys(events)) {
-		o.apply(events[id])
-	}
-}
 
 func (o outageTracker) apply(e fleet.Event) {
 	for _, group := range e.Groups() {
@@ -38,9 +31,18 @@ func (o outageTracker) mark(state fleet.State, all []fleet.Assessment, events []
 	failing := unexplained(state, slices.DeleteFunc(slices.Clone(all), func(a fleet.Assessment) bool {
 		return o[a.Name] != "" || outageStage(a) == fleet.OutageOver
 	}))
+	parts := sync.OnceValue(state.Parts)
 	for _, a := range all {
-		stage := outageStage(a)
-		if stage == o[a.Name] || o[a.Name] == "" && !failing[a.Name] {
+		if o[a.Name] == "" && !failing[a.Name] {
+			continue
+		}
+		stage, what, why := outageStage(a), "state is "+string(a.State), a.Reason
+		if stage == fleet.OutageDegraded {
+			if refusal := assess.WhyNoWrites(parts().Of(a.Name), a.Name); refusal != "" {
+				stage, what, why = fleet.OutageRefusing, "writes are refused", refusal
+			}
+		}
+		if stage == o[a.Name] {
 			continue
 		}
 		i := slices.IndexFunc(events, func(e fleet.Event) bool { return e.Code == fleet.CodeGroupHealth && e.Group == a.Name })
@@ -51,7 +53,7 @@ func (o outageTracker) mark(state fleet.State, all []fleet.Assessment, events []
 		}
 		if i < 0 {
 			i, events = len(events), append(events, fleet.Event{At: now, Group: a.Name, Code: fleet.CodeGroupHealth,
-				What: "group " + a.Name + ": state is " + string(a.State), Why: a.Reason})
+				What: "group " + a.Name + ": " + what, Why: why})
 		}
 		events[i].Outage = stage
 		o.apply(events[i])

@@ -28,6 +28,10 @@ func TestOutages(t *testing.T) {
 				Phase: fleet.OperationRunning, At: state.Now}
 		}
 	}
+	full := func(state fleet.State) {
+		at.Redis(state, "n1").Redis.Full = &fleet.FullMemory{Limit: 1 << 20, Policy: "noeviction"}
+	}
+	both := func(a, b pass) pass { return func(state fleet.State) { a(state); b(state) } }
 	starting := func(state fleet.State) {
 		stopped(state)
 		at.EditGroup(state, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting })
@@ -40,8 +44,12 @@ func TestOutages(t *testing.T) {
 			"down: group main: state is down, was serving", "degraded: group main: state is degraded, was down",
 			"over: group main: state is serving, was degraded"}},
 		"a lost replica": {[]pass{healthy, lost("n3"), lost("n3")}, []string{"degraded: node n3 is offline"}},
-		"a start":        {[]pass{starting, starting, healthy}, nil},
-		"a switchover":   {[]pass{healthy, switching(stopped), healthy}, nil},
+		"full memory": {[]pass{healthy, full, full, healthy}, []string{
+			"refusing: group main: state is degraded, was serving", "over: group main: state is serving, was degraded"}},
+		"full memory during another outage": {[]pass{healthy, lost("n3"), both(lost("n3"), full), lost("n3")}, []string{
+			"degraded: node n3 is offline", "refusing: group main: writes are refused", "degraded: group main: state is degraded"}},
+		"a start":      {[]pass{starting, starting, healthy}, nil},
+		"a switchover": {[]pass{healthy, switching(stopped), healthy}, nil},
 		"a fault that outlasts a switchover": {[]pass{healthy, switching(stopped), stopped, stopped}, []string{
 			"degraded: group main: state is degraded"}},
 		"a node lost during a switchover": {[]pass{healthy, switching(lost("n3"))}, []string{"degraded: node n3 is offline"}},
@@ -54,7 +62,7 @@ func TestOutages(t *testing.T) {
 		for _, edit := range c.passes {
 			if edit == nil {
 				h = newHealthTracker()
-				h.outages.recall(history)
+				h.recall(history, at.Now())
 				continue
 			}
 			state := at.Healthy(fleet.Sentinel, 3)

@@ -110,6 +110,7 @@ type eventFilter struct {
 func (f *eventFilter) fresh(entries []consul.Entry) []Event {
 	events := []Event{}
 	all := records.Events(f.keys, f.group, entries)
+	replay.Explain(all)
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		if _, seen := f.seen[id]; !seen && !all[id].At.Before(f.from) {
 			events = append(events, Event{id, all[id]})
@@ -157,13 +158,17 @@ type ReplayRequest struct {
 	Group string `arg:"group"`
 	Event string `flag:"event" help:"show the failover that includes the event with this <ID>"`
 	At    string `flag:"at" help:"show the failover nearest to this <TIME>, such as 03:12, \"2026-01-02 03:12\" or 2h (ago)"`
-	List  bool   `flag:"list" help:"list the group's failovers"`
+	List  bool   `flag:"list" help:"list the group's failovers and outages"`
+	// Offset lets the web UI show the time zone of its device.
+	Offset string `flag:"utc-offset" help:"show times at this <OFFSET> from UTC, such as +02:00, instead of in the local time zone"`
 }
 
 // ReplayResult has either a timeline or, with List, the failovers.
 type ReplayResult struct {
 	Timeline *replay.Replay
 	List     *FailoverList
+	// Zone is the time zone for text and SVG output.
+	Zone *time.Location
 }
 
 // MarshalJSON encodes the field that is set.
@@ -174,6 +179,8 @@ type FailoverList struct {
 	Fleet     string            `json:"fleet"`
 	Group     string            `json:"group"`
 	Failovers []replay.Failover `json:"failovers"`
+	// Outages lists the unplanned times in which the group was down, refused writes or was degraded, oldest first.
+	Outages []replay.Outage `json:"outages"`
 }
 
 // Replay reconstructs a failover from the event history.
@@ -185,7 +192,10 @@ func Replay(ctx context.Context, c *admin.Client, r ReplayRequest, ui admin.UI) 
 	if strings.TrimSpace(r.At) != "" {
 		when, err = parseTime("--at", r.At, now)
 	}
+	zone, valid := zoneAt(r.Offset)
 	switch {
+	case !valid:
+		return nil, admin.Usagef("--utc-offset: %q is not an offset such as +02:00 or -05:00", r.Offset)
 	case r.Event != "" && r.At != "", r.List && r.Event+r.At != "":
 		return nil, admin.Usagef("use only one of --event, --at and --list")
 	case r.Group == "":
@@ -200,7 +210,7 @@ func Replay(ctx context.Context, c *admin.Client, r ReplayRequest, ui admin.UI) 
 	events := records.Events(fleet.KeysOf(s.Fleet), r.Group, entries)
 	all := replay.List(events)
 	if r.List {
-		return &ReplayResult{List: &FailoverList{s.Fleet, r.Group, all}}, nil
+		return &ReplayResult{List: &FailoverList{s.Fleet, r.Group, all, replay.Outages(r.Group, events)}, Zone: zone}, nil
 	}
 	if len(all) == 0 {
 		return nil, fmt.Errorf("the history has no failover of group %s; see: redfleet events %[1]s", r.Group)
@@ -209,7 +219,17 @@ func Replay(ctx context.Context, c *admin.Client, r ReplayRequest, ui admin.UI) 
 	if err != nil {
 		return nil, err
 	}
-	return &ReplayResult{Timeline: new(replay.Build(s.Fleet, r.Group, events, f, now))}, nil
+	return &ReplayResult{Timeline: new(replay.Build(s.Fleet, r.Group, events, f, now)), Zone: zone}, nil
+}
+
+// zoneAt returns the time zone with an offset such as +02:00, or the local one if that is empty.
+func zoneAt(offset string) (_ *time.Location, valid bool) {
+	if offset == "" {
+		return time.Local, true
+	}
+	t, err := time.Parse("Z07:00", offset)
+	_, seconds := t.Zone()
+	return time.FixedZone("", seconds), err == nil
 }
 
 func chooseFailover(all []replay.Failover, group, event string, when time.Time) (replay.Failover, error) {

@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/admin/param"
 	"github.com/redfleet/redfleet/admin/security"
 	"github.com/redfleet/redfleet/coordinator/operation/replace/spare"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
@@ -78,7 +79,12 @@ func Nodes(ctx context.Context, c *admin.Client, _ NodesRequest, ui admin.UI) (_
 	if err != nil {
 		return nil, err
 	}
-	return new(fleetstatus.NewNodes(state.Name, state.Records)), nil
+	nodes := fleetstatus.NewNodes(state.Name, state.Records)
+	if !slices.ContainsFunc(nodes.Nodes, func(n fleetstatus.Node) bool { return n.Stale }) {
+		return &nodes, nil
+	}
+	entries, _, _ := readEvents(ctx, s, "") // without them, the last reports give the times
+	return new(nodes.WithOfflineSince(state.Records, records.Events(fleet.KeysOf(state.Name), "", entries))), nil
 }
 
 // VerifyRequest is the request of [Verify].

@@ -186,6 +186,10 @@ func KeepAsPrecaution(dir string, now time.Time) (path string, err error) {
 
 // Advice explains in one line how to restore the set at path.
 func Advice(path string) string {
-	return "to load them into a new group, run on this node: redfleet restore NEW-GROUP --from " + escape.Shell(path) +
-		" --nodes NODES"
+	return "to load them into a new group, run on this node: " + RestoreCommand(path)
+}
+
+// RestoreCommand returns the command that loads the files in path into a new group.
+func RestoreCommand(path string) string {
+	return "redfleet restore NEW-GROUP --from " + escape.Shell(path) + " --nodes NODES"
 }

@@ -132,8 +132,9 @@ type Seen struct {
 	LinkStable, ManySyncs bool
 	// Overflow explains ManySyncs if the master's output buffer is too small.
 	Overflow string
-	// Full is set while a master is out of memory for writes.
-	Full *fleet.FullMemory
+	// Full is set while a master is out of memory for writes, and for a few seconds after FullAt, the last poll that found so.
+	Full   *fleet.FullMemory
+	FullAt time.Time
 	// Capacity is what the server is running out of.
 	Capacity fleet.Capacity
 	// Measurements is set while the goal requests measurements.

@@ -42,6 +42,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, state *inst
 	state.past.lag(o.Now(), &info)
 	info.Refuses = state.past.refuses(o.Now(), &info)
 	s.Info, s.Full = &info, state.past.checkMemory(o.Now(), &info)
+	s.FullAt = state.past.at
 	s.RejectsWrites = state.rejected.persist(o.Now(), &info)
 	if emptyAOF(&info) {
 		s.EmptyMark = o.emptyFingerprint(ctx, g, state)

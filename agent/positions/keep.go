@@ -102,10 +102,25 @@ func (ro *round) reportDiscarded(ctx context.Context, history []newest.Span) {
 		e.What = "kept the old files of " + server + " as a precaution, because their position could not be compared exactly with the new master's"
 	default:
 		e.What = fmt.Sprintf("a sync discarded about %d bytes of writes that %s had and its new master lacks", loss.Bytes, server)
+		e.Marks = []fleet.TraceEvent{ro.discardedMark(loss.Bytes, newest.Successor(history, was.ReplID), path)}
 	}
 	if path != "" {
 		e.Why = kept.Advice(path)
 	}
 	ro.Log.Warn(e.What + ": " + e.Why)
 	ro.Report(e)
+}
+
+// discardedMark returns the mark that adds a loss to the replay of the promotion that began replID.
+// path has the kept files, if any.
+func (ro *round) discardedMark(bytes int64, replID, path string) fleet.TraceEvent {
+	m := fleet.TraceEvent{At: time.Now(), Word: fleet.MarkDiscarded, Of: ro.node, Count: int(bytes), ReplID: replID}
+	if ro.goal.Cluster != nil {
+		member, shard := ro.goal.Cluster.Own()
+		m.Of, m.Shard = member.Name(), shard.Number
+	}
+	if path != "" {
+		m.Text = kept.RestoreCommand(path)
+	}
+	return m
 }

@@ -85,6 +85,9 @@ func (bu *Buffer) Record(g *fleet.InstanceGoal, now time.Time, word, text string
 	default:
 		return
 	}
+	if word == "+sdown" {
+		e.For = g.Monitor.DownAfter // how long the instance has not answered
+	}
 	if word == "+try-failover" {
 		s.tried = s.epoch
 	}

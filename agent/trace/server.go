@@ -37,8 +37,9 @@ type server struct {
 	follows fleet.Addr
 	// followed is the last master that the server reported.
 	followed fleet.Addr
-	// streamed is a lower bound on when data last arrived from that master.
+	// streamed is a lower bound on when data last arrived, and source the master that sent it.
 	streamed time.Time
+	source   fleet.Addr
 	flags    map[string]string
 }
 
@@ -111,7 +112,7 @@ func (s *server) asMaster(g *fleet.InstanceGoal, own string, p serverPoll) (mark
 	}
 	if p.Role == fleet.RoleMaster && s.last.Role == fleet.RoleReplica {
 		if !s.streamed.IsZero() {
-			marks = append(marks, fleet.TraceEvent{At: s.streamed, Word: fleet.MarkLastStream, Of: name(g, s.last.Master), To: own})
+			marks = append(marks, fleet.TraceEvent{At: s.streamed, Word: fleet.MarkLastStream, Of: name(g, s.source), To: own})
 		}
 		marks = append(marks, fleet.TraceEvent{At: p.Ended, Word: fleet.MarkPromoted, Of: own, Offset: p.Inherited, Count: p.Needs, Epoch: p.Cluster.Self().Epoch})
 		if g.Synchronous > 0 { // a replay must not attribute the promotion to Sentinel
@@ -142,11 +143,8 @@ func (s *server) asReplica(g *fleet.InstanceGoal, own string, p serverPoll) []fl
 		return nil
 	}
 	s.followed = p.Master
-	switch {
-	case p.Master != s.last.Master:
-		s.streamed = time.Time{}
-	case s.last.LinkUp && p.Offset > s.last.Offset:
-		s.streamed = s.last.Began
+	if p.Master == s.last.Master && s.last.LinkUp && p.Offset > s.last.Offset {
+		s.streamed, s.source = s.last.Began, p.Master
 	}
 	e := fleet.TraceEvent{At: p.Ended, Of: own, To: name(g, p.Master)}
 	switch {

@@ -51,6 +51,22 @@ func Firing(fleetName string, state fleet.State, groups []fleet.Assessment) []fl
 	return firing
 }
 
+// FirstSteps returns the first step for the most severe problem of each group, whether or not its alert fires yet.
+func FirstSteps(fleetName string, state fleet.State, groups []fleet.Assessment) map[string]string {
+	var all []fleet.Alert
+	for _, p := range assess.Faults(state, groups) {
+		all = append(all, alertFor(p))
+	}
+	slices.SortStableFunc(all, byUrgency)
+	steps := map[string]string{}
+	for _, a := range all {
+		if steps[a.Group] == "" {
+			steps[a.Group] = prometheus.Describe(fleetName, a).FirstStep
+		}
+	}
+	return steps
+}
+
 func byUrgency(a, b fleet.Alert) int {
 	return cmp.Or(cmp.Compare(b.Severity.Rank(), a.Severity.Rank()), a.Since.Compare(b.Since))
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/replay"
 )
 
 // Snapshot is a stream message: a full snapshot if Whole is set, otherwise a delta with null for
@@ -61,6 +62,11 @@ type Group struct {
 	CannotRestart string `json:"cannot_restart,omitempty"`
 	// Interrupted is the restore or import that left the group with partial data.
 	Interrupted *fleetstatus.Operation `json:"interrupted,omitempty"`
+	// Outages is as in `replay --list`.
+	Outages []replay.Outage `json:"outages,omitempty"`
+	// UnhealthySince and FirstStep are set for a group that is degraded or down because of a fault.
+	UnhealthySince time.Time `json:"unhealthy_since,omitzero"`
+	FirstStep      string    `json:"first_step,omitempty"`
 }
 
 // Node is a node's status and the time of its last update.
@@ -84,7 +90,7 @@ func fleetSnapshot(name string, snap *snapshot.Snapshot) Snapshot {
 	d.Fleet.Halted = fleetstatus.WhyHalted(snap.State)
 	d.Fleet.Failed = append(d.Fleet.Failed, fleetstatus.New(snap.State, nil).WithBinaries(snap.State).Failed()...)
 	d.Fleet.Alerts = alerts.Merge(name, alerts.Firing(name, snap.State, snap.Groups))
-	d.add(name, snap.State, snap.Groups, snap.ReportChanged)
+	d.add(name, snap.State, snap.Groups, snap, maps.Clone(snap.Events))
 	for node, n := range d.Nodes {
 		n.Spare = snap.State.IsSpare(node)
 	}
@@ -92,9 +98,6 @@ func fleetSnapshot(name string, snap *snapshot.Snapshot) Snapshot {
 		if n := d.Nodes[r.Node]; n != nil {
 			n.Replacement = &r
 		}
-	}
-	for id, e := range snap.Events {
-		d.Events[id] = &e
 	}
 	return d
 }
@@ -110,12 +113,13 @@ func groupsSnapshot(name string, snap *snapshot.Snapshot, groups []string) Snaps
 			continue
 		}
 		state := parts.GroupView(fleet.KeysOf(name), group, "").State(snap.State.Now)
-		d.add(name, state, assess.Fleet(state), snap.ReportChanged)
+		events := map[string]fleet.Event{}
 		for id, e := range snap.Events {
 			if visible, ok := e.VisibleTo(group); ok {
-				d.Events[id] = &visible
+				events[id] = visible
 			}
 		}
+		d.add(name, state, assess.Fleet(state), snap, events)
 	}
 	return d
 }
@@ -126,11 +130,17 @@ func emptySnapshot(snap *snapshot.Snapshot) Snapshot {
 		Groups: map[string]*Group{}, Nodes: map[string]*Node{}, Operations: map[string]*operation.Entry{}, Events: map[string]*fleet.Event{}}
 }
 
-func (s Snapshot) add(name string, state fleet.State, groups []fleet.Assessment, reportedAt map[string]time.Time) {
+// add adds what a caller may see of snap. It modifies events.
+func (s Snapshot) add(name string, state fleet.State, groups []fleet.Assessment, snap *snapshot.Snapshot, events map[string]fleet.Event) {
+	replay.Explain(events)
+	for id, e := range events {
+		s.Events[id] = &e
+	}
 	status := fleetstatus.NewStatus(name, fleetstatus.WithBackups(groups)).WithFleet(state)
 	for _, a := range status.Groups {
 		s.Groups[a.Name] = &Group{Assessment: a, Failed: append([]fleet.Check{}, fleetstatus.Verdict{Checks: a.Checks}.Failed()...)}
 	}
+	s.addOutages(name, state, groups, events)
 	for _, r := range status.Interrupted {
 		s.Groups[r.Into].Interrupted = &r
 	}
@@ -139,17 +149,42 @@ func (s Snapshot) add(name string, state fleet.State, groups []fleet.Assessment,
 			s.Groups[spec.Name].Spec, s.Groups[spec.Name].CannotRestart = spec, specdiff.CannotRestart(state, *spec)
 		}
 	}
-	for _, n := range fleetstatus.NewNodes(name, state).Nodes {
+	for _, n := range fleetstatus.NewNodes(name, state).WithOfflineSince(state, snap.Events).Nodes {
 		if before := s.Nodes[n.Name]; before != nil {
 			n.Instances = append(before.Instances, n.Instances...)
 		}
-		s.Nodes[n.Name] = &Node{Node: n, SaidAt: reportedAt[n.Name]}
+		s.Nodes[n.Name] = &Node{Node: n, SaidAt: snap.ReportChanged[n.Name]}
 	}
 	for _, o := range kinds.All().List(name, state, true).Operations {
 		if before := s.Operations[o.ID]; before != nil {
 			o.Groups = append(before.Groups, o.Groups...)
 		}
 		s.Operations[o.ID] = &o
+	}
+}
+
+// addOutages adds the groups' outages, and for an unhealthy group since when it is so and what to do.
+func (s Snapshot) addOutages(name string, state fleet.State, groups []fleet.Assessment, events map[string]fleet.Event) {
+	byGroup := replay.ByGroup(events)
+	var unhealthy []fleet.Assessment
+	for _, a := range groups {
+		s.Groups[a.Name].Outages = replay.Outages(a.Name, byGroup[a.Name])
+		if a.State == fleet.GroupDegraded || a.State == fleet.GroupDown {
+			unhealthy = append(unhealthy, a)
+		}
+	}
+	if len(unhealthy) == 0 {
+		return
+	}
+	steps := alerts.FirstSteps(name, state, unhealthy)
+	for _, a := range unhealthy {
+		g := s.Groups[a.Name]
+		g.FirstStep = steps[a.Name]
+		if i := slices.IndexFunc(g.Outages, func(o replay.Outage) bool { return o.Ongoing }); i >= 0 {
+			g.UnhealthySince = g.Outages[i].Began
+		} else if g.FirstStep != "" {
+			g.UnhealthySince = replay.UnrecordedSince(byGroup[a.Name], state.Now)
+		}
 	}
 }
 

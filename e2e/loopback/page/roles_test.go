@@ -92,6 +92,7 @@ func TestWithACLLong(t *testing.T) {
 	}
 	s.Go("#/")
 	checkCondition(t, s.Page, "it sees its group alone", "!"+pagetest.HasText("body", "other"))
+	s.Await(pagetest.HasText(`[data-group="main"] [data-title="Memory"]`, "B"))
 	secret, err := os.ReadFile(acl.RootFile(t))
 	errtest.Must(t, err)
 	offers("admin", strings.TrimSpace(string(secret)), "drain", "operations abort", "operations pause")

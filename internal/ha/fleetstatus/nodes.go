@@ -3,9 +3,11 @@ package fleetstatus
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/ha/replay"
 )
 
 // Nodes is the output of `nodes -o json`.
@@ -29,6 +31,8 @@ type Node struct {
 	Instances []Instance           `json:"instances"`
 	// Stale is true while the agent is offline. Its last report then supplies Instances, except those removed since.
 	Stale bool `json:"stale,omitempty"`
+	// OfflineSince is when a stale node was first missed. If no event has that, it is the time of its last report.
+	OfflineSince time.Time `json:"offline_since,omitzero"`
 	// Drained is set while the node is drained.
 	Drained *fleet.Drain `json:"drained,omitempty"`
 }
@@ -81,6 +85,16 @@ func NewNodes(name string, state fleet.State) Nodes {
 		out.Nodes = append(out.Nodes, n)
 	}
 	return out
+}
+
+// WithOfflineSince sets OfflineSince from the fleet's events.
+func (all Nodes) WithOfflineSince(state fleet.State, events map[string]fleet.Event) Nodes {
+	for i, n := range all.Nodes {
+		if reported := state.Reports[n.Name].Report.At; n.Stale {
+			all.Nodes[i].OfflineSince = replay.OfflineSince(events, n.Name, reported, time.Time{})
+		}
+	}
+	return all
 }
 
 func problemOf(state fleet.State, node string) string {

@@ -55,6 +55,14 @@ func (r *PositionRecord) Discarded(p Position, history []Span) Loss {
 	return Loss{Possible: p.Stale || end.Stale || !end.Complete}
 }
 
+// Successor returns the replication ID of the term that followed the one with replID, or "".
+func Successor(history []Span, replID string) string {
+	if i := slices.IndexFunc(history, func(s Span) bool { return s.ReplID == replID }); i >= 0 && i+1 < len(history) {
+		return history[i+1].ReplID
+	}
+	return ""
+}
+
 // unloggedSince bounds the bytes after an offset that were in the replication stream but not in the AOF, such as pub/sub
 // messages. It returns 0 if the samples do not reach back to that offset.
 func (r *PositionRecord) unloggedSince(offset int64) (bytes int64) {

@@ -25,6 +25,37 @@ func Cause(events map[string]fleet.Event, e fleet.Event) (command string, pendin
 	return f.planned.Text, !f.planned.known() && f.openRequest(marksOf(e.Group, events, f.Shard)).known()
 }
 
+// Explain corrects, in place, the failover events of a switchover whose outcome was recorded after them. events can be of
+// several groups.
+func Explain(events map[string]fleet.Event) {
+	for _, own := range ByGroup(events) {
+		for _, f := range List(own) {
+			if !f.planned.known() {
+				continue
+			}
+			for _, id := range append(f.also, f.Event) {
+				e := events[id]
+				e.Why, e.Severity = f.Why, fleet.SeverityInfo
+				events[id] = e
+			}
+		}
+	}
+}
+
+// ByGroup returns the events of each group.
+func ByGroup(events map[string]fleet.Event) map[string]map[string]fleet.Event {
+	all := map[string]map[string]fleet.Event{}
+	for id, e := range events {
+		for _, group := range e.Groups() {
+			if all[group] == nil {
+				all[group] = map[string]fleet.Event{}
+			}
+			all[group][id] = e
+		}
+	}
+	return all
+}
+
 // openRequest returns the last request to move the master from f.From, unless it has an outcome or has expired. It can be
 // dated after f, because another node's clock timed it.
 func (f *Failover) openRequest(all marks) mark {

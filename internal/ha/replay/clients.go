@@ -18,6 +18,17 @@ type Clients struct {
 	HeldMS  *int64  `json:"held_ms"`
 	Lost    *Lost   `json:"lost"`
 	Proxies []Proxy `json:"proxies"`
+	// Discarded lists the servers that had writes which the new master lacks. It is known once they have synced.
+	Discarded []Discarded `json:"discarded,omitempty"`
+}
+
+// Discarded is the writes that a server lost when it synced from the new master.
+type Discarded struct {
+	Node string `json:"node"`
+	// Bytes is their approximate size. Restore is the command, to run on that node, that loads the server's old files into
+	// a new group. It is omitted if no files were kept.
+	Bytes   int64  `json:"bytes"`
+	Restore string `json:"restore,omitempty"`
 }
 
 // Gap is a write outage. Its ends are found by polling, so it has an upper and a lower bound.
@@ -50,7 +61,7 @@ type Proxy struct {
 }
 
 func (t *timeline) clients() Clients {
-	c := Clients{Gap: t.gap(), Lost: t.lost(), Proxies: []Proxy{}}
+	c := Clients{Gap: t.gap(), Lost: t.lost(), Proxies: []Proxy{}, Discarded: t.discarded()}
 	if held := cmp.Or(t.held.For, t.planned.For).Std().Milliseconds(); held > 0 {
 		c.HeldMS = &held
 	}
@@ -105,7 +116,26 @@ func (t *timeline) lastOffset() mark {
 	return cmp.Or(t.marks.until(cmp.Or(until.At, t.moved.Add(early))).of(t.From, fleet.MarkLastSeen, fleet.MarkEnding).last(), t.seen)
 }
 
+// caused reports whether the failover caused the discarded writes in m. The replication ID identifies it even after further
+// failovers. Without that, they must be from the old master's first return.
+func (t *timeline) caused(m mark) bool {
+	if m.ReplID != "" && m.ReplID == t.ReplID {
+		return true
+	}
+	return m.Of == t.From && slices.Contains(t.marks.until(orNever(t.returned().At).Add(aftermath)), m)
+}
+
+func (t *timeline) discarded() (out []Discarded) {
+	for _, m := range t.later.where(func(m mark) bool { return m.Word == fleet.MarkDiscarded && t.caused(m) }) {
+		out = append(out, Discarded{Node: m.lane, Bytes: int64(m.Count), Restore: m.Text})
+	}
+	return out
+}
+
 func (t *timeline) lost() *Lost {
+	if all := t.discarded(); len(all) > 0 { // a replica's are among those of its master
+		return &Lost{Bytes: slices.MaxFunc(all, func(a, b Discarded) int { return cmp.Compare(a.Bytes, b.Bytes) }).Bytes}
+	}
 	if t.held.known() && t.held.Text == "" { // a switchover waits until all replicas have caught up
 		return &Lost{Exact: true}
 	}
@@ -156,13 +186,19 @@ func (t *timeline) summary(r Replay) []Fact {
 		add("warning", "%s was still a master %s after the promotion; writes that it accepted in that time are lost", r.From, formatDuration(last.At.Sub(t.moved)))
 	}
 	switch l := c.Lost; {
-	case l == nil:
+	case l == nil, len(c.Discarded) > 0:
 	case l.Exact:
 		add("lost", "nothing: %s has every write that %s acknowledged", r.To, r.From)
 	case l.Bytes > 0:
 		add("lost", "at least %d bytes of the replication stream of %s, which contains both writes and internal messages", l.Bytes, r.From)
 	default:
 		add("lost", "nothing that %s had when its agent last checked", r.From)
+	}
+	for _, d := range c.Discarded {
+		add("lost", "about %d bytes of writes that %s had, which its sync from the new master discarded", d.Bytes, d.Node)
+		if d.Restore != "" {
+			add(AboutRestore, "to load them into a new group, run on %s: %s", d.Node, d.Restore)
+		}
 	}
 	for _, m := range t.waited() {
 		add("proxy", "%s: %s", m.Of, DescribeImpact(m.TraceEvent))
@@ -183,7 +219,8 @@ func (t *timeline) unknown(r Replay) (out []string) {
 	add(c.Gap == nil && c.HeldMS == nil && t.gone.known(), "How long writes were unavailable: the start or end of the outage was not observed.")
 	add(c.Gap == nil && c.HeldMS == nil && !t.gone.known(), "Whether there was a time without a master: no node saw %s fail.", old)
 	add(c.Lost == nil, "Whether writes were lost: the replication offset of at least one of the two servers was not observed.")
-	add(c.Lost != nil && !c.Lost.Exact, "Which writes %s accepted after its agent last checked, and whether they reached %s.", old, r.To)
+	add(c.Lost != nil && !c.Lost.Exact && len(c.Discarded) == 0,
+		"Which writes %s accepted after its agent last checked, and whether they reached %s.", old, r.To)
 	add(len(c.Proxies) == 0, "The impact on clients: no proxy has reported it. Clients also need time to find the new master.")
 	add(!t.returned().known(), "Whether %s is back: it was not seen replicating from %s.", old, r.To)
 	add(slices.ContainsFunc(r.Steps, func(s Step) bool { return s.Word == fleet.MarkDropped }), "Some trace events: a node had too many to report.")

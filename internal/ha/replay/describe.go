@@ -60,6 +60,8 @@ func describe(e fleet.TraceEvent) string {
 		return "writes to " + e.Of + " are paused for " + formatDuration(e.For.Std())
 	case fleet.MarkWaited:
 		return "proxy " + e.Of + " routes to the new master: " + DescribeImpact(e)
+	case fleet.MarkDiscarded:
+		return fmt.Sprintf("a sync discards about %d bytes of writes that %s had", e.Count, e.Of)
 	case fleet.MarkDropped:
 		return text.Count(e.Count, "earlier trace event") + " omitted"
 	}

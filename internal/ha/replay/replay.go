@@ -1,6 +1,6 @@
 // Package replay builds a timeline of each failover from the marks in a group's events:
-// observations, the decision and the client impact. It performs no I/O, and reports what is
-// unknown.
+// observations, the decision and the client impact. It also lists the group's outages. It performs no I/O, and
+// reports what is unknown.
 package replay
 
 import (
@@ -60,6 +60,9 @@ type Fact struct {
 	About string `json:"about"`
 	Text  string `json:"text"`
 }
+
+// AboutRestore is the About of a Fact that has a command.
+const AboutRestore = "restore"
 
 // Step is one timeline entry.
 type Step struct {
@@ -131,7 +134,8 @@ const markDelay = 10 * time.Second
 
 // Build returns the replay of f, which must come from List(events).
 func Build(fleetName, group string, events map[string]fleet.Event, f Failover, now time.Time) Replay {
-	t := timelineOf(group, events, f)
+	all := timelinesOf(group, events)
+	t := all[slices.IndexFunc(all, func(t timeline) bool { return t.Event == f.Event })]
 	r := Replay{Fleet: fleetName, Group: group, Failover: f, Began: t.began, Decided: t.decision(), Clients: t.clients()}
 	r.Steps = t.steps()
 	r.Lanes = lanes(r)

@@ -227,7 +227,7 @@ func (d *drawing) role(lane string, at time.Time) paint {
 // toneOf returns a step's color and whether it is a key event.
 func toneOf(s Step) (p paint, key bool) {
 	switch s.Word {
-	case fleet.MarkEnded, fleet.MarkEnding, "+odown":
+	case fleet.MarkEnded, fleet.MarkEnding, fleet.MarkDiscarded, "+odown":
 		return bad(), true
 	case fleet.MarkSilent, fleet.MarkRefuses, fleet.MarkUnanswered, fleet.MarkLinkLost, fleet.MarkSuspected, fleet.MarkFailed, "+sdown", "+tilt":
 		return bad(), false

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
@@ -48,11 +49,11 @@ func (ms marks) of(server string, words ...string) marks {
 func (ms marks) in(lane string) marks { return ms.where(func(m mark) bool { return m.lane == lane }) }
 
 func (ms marks) since(t time.Time) marks {
-	return ms.where(func(m mark) bool { return !m.At.Before(t) })
+	return ms[sort.Search(len(ms), func(i int) bool { return !ms[i].At.Before(t) }):]
 }
 
 func (ms marks) until(t time.Time) marks {
-	return ms.where(func(m mark) bool { return !m.At.After(t) })
+	return ms[:sort.Search(len(ms), func(i int) bool { return ms[i].At.After(t) })]
 }
 
 func (ms marks) first() mark {
@@ -69,6 +70,9 @@ func (ms marks) last() mark {
 	return ms[len(ms)-1]
 }
 
+// anyShard selects the marks of all shards.
+const anyShard = -1
+
 // marksOf returns the deduplicated marks of a shard or unsharded group.
 func marksOf(group string, events map[string]fleet.Event, shard int) (all marks) {
 	seen := map[mark]bool{}
@@ -77,7 +81,7 @@ func marksOf(group string, events map[string]fleet.Event, shard int) (all marks)
 		if e.Planned(group, e.Node) {
 			e.Marks = []fleet.TraceEvent{{At: e.At, Word: fleet.MarkPlanned, Of: e.Node, Text: e.Why}}
 		}
-		for _, one := range e.Marks {
+		for _, one := range e.EffectiveMarks() {
 			m := mark{one, e.Node}
 			m.At = m.At.UTC()
 			switch m.Word {
@@ -86,7 +90,7 @@ func marksOf(group string, events map[string]fleet.Event, shard int) (all marks)
 			case fleet.MarkHeld, fleet.MarkWaited:
 				m.lane = LaneClients
 			}
-			if (m.Shard == shard || m.Shard == 0) && m.known() && !seen[m] {
+			if (m.Shard == shard || m.Shard == 0 || shard == anyShard) && m.known() && !seen[m] {
 				seen[m], all = true, append(all, m)
 			}
 		}
@@ -98,7 +102,8 @@ func marksOf(group string, events map[string]fleet.Event, shard int) (all marks)
 // timeline holds one failover's marks and milestones.
 type timeline struct {
 	Failover
-	marks marks
+	// marks ends where the next failover begins, and later continues beyond that.
+	marks, later marks
 	// began is the start, and moved when the new master was first seen in that role.
 	began, moved time.Time
 	// If the old master failed, sign is its last sign of life and gone the first sign of failure.
@@ -111,26 +116,23 @@ type timeline struct {
 	elected, sent, promoted mark
 }
 
-// timelineOf separates f's marks from those of adjacent failovers. Each starts when it is first
-// noticed.
-func timelineOf(group string, events map[string]fleet.Event, f Failover) timeline {
-	all := marksOf(group, events, f.Shard)
-	var own timeline
-	var floor time.Time
-	for _, one := range List(events) {
-		if one.Shard != f.Shard {
-			continue
+// timelinesOf returns a timeline for each failover in List(events). It separates the marks of adjacent failovers: each
+// starts when it is first noticed.
+func timelinesOf(group string, events map[string]fleet.Event) (all []timeline) {
+	previous, unused := map[int]int{}, map[int]marks{}
+	for _, f := range List(events) {
+		i, follows := previous[f.Shard]
+		if !follows {
+			unused[f.Shard] = marksOf(group, events, f.Shard)
 		}
-		t := find(one, all.since(floor))
-		if own.Event != "" {
-			own.marks = own.marks.where(func(m mark) bool { return m.At.Before(t.began) || !m.At.After(own.moved) })
-			break
+		t := find(f, unused[f.Shard])
+		if follows {
+			all[i].marks = all[i].marks.where(func(m mark) bool { return m.At.Before(t.began) || !m.At.After(all[i].moved) })
 		}
-		if floor = t.moved; one.Event == f.Event {
-			own = t
-		}
+		previous[f.Shard], unused[f.Shard] = len(all), unused[f.Shard].since(t.moved)
+		all = append(all, t)
 	}
-	return own
+	return all
 }
 
 // find builds a timeline from the marks since the previous failover.
@@ -153,7 +155,7 @@ func find(f Failover, ms marks) timeline {
 		tried = near.until(t.elected.At).in(t.elected.lane).of(f.From, "+try-failover").last()
 	}
 	t.began = earliest(t.moved, t.sign, t.gone, t.planned, t.held, tried, t.sent)
-	t.marks = ms.since(t.began)
+	t.marks, t.later = ms.since(t.began), ms.since(t.began)
 	t.seen = ms.since(t.began.Add(-late)).until(t.moved).of(f.From, fleet.MarkLastSeen).last()
 	if !t.planned.known() {
 		t.asked = t.marks.until(t.moved).of(f.From, fleet.MarkAsked).last()
@@ -171,7 +173,11 @@ func (t *timeline) failure(before marks) {
 	}
 	sign := signs.last()
 	after := before.since(sign.At)
-	proof := after.of(t.From, fleet.MarkEnded, fleet.MarkEnding, fleet.MarkRefuses, fleet.MarkSilent, "+sdown", fleet.MarkSuspected, fleet.MarkFailed).first()
+	proof := after.of(t.From, fleet.MarkEnded, fleet.MarkEnding, fleet.MarkRefuses, fleet.MarkSilent, fleet.MarkAsked,
+		"+sdown", fleet.MarkSuspected, fleet.MarkFailed).first()
+	if t.synchronous() { // the agents can replace a lost master before any sentinel considers it down
+		proof = cmp.Or(proof, t.promoted)
+	}
 	if !proof.known() {
 		return
 	}
@@ -180,6 +186,7 @@ func (t *timeline) failure(before marks) {
 		linkLost := m.Word == fleet.MarkLinkLost && m.To == t.From && proof.At.Sub(m.At) < stale
 		return m == proof || unanswered || linkLost
 	}).first()
+	t.gone = cmp.Or(t.gone, proof)
 	if t.gone.At.Sub(sign.At) < stale {
 		t.sign = sign
 	}
@@ -262,6 +269,8 @@ func (t *timeline) shown(m, returned mark) bool {
 		return false
 	case m.Word == "-sdown" && m.Role == "sentinel":
 		return false
+	case m.Word == fleet.MarkDiscarded:
+		return t.caused(m)
 	case m.Word == fleet.MarkPlanned, m.Word == fleet.MarkHeld, m.Word == fleet.MarkAbandoned:
 		return m == t.planned || m == t.held
 	}

@@ -138,6 +138,8 @@ func newReplay(app *cmdutil.App) *cobra.Command {
 last seen, who requested the failover, each sentinel's report and vote, the promotion and the replicas. It reports the
 write outage, possible data loss, the impact on proxy clients, and any missing information.
 
+With --list, it lists the failovers, and the unplanned outages with their causes and durations.
+
 This command is read-only and works with a group-scoped token.`,
 		Example: `  redfleet replay sessions
   redfleet replay sessions --list
@@ -149,13 +151,20 @@ This command is read-only and works with a group-scoped token.`,
 func printReplay(t *cmdutil.Terminal, r *inspect.ReplayResult) error {
 	switch {
 	case r.Timeline != nil && t.Format == "svg":
-		return replay.SVG(t.Out, *r.Timeline, time.Local)
+		return replay.SVG(t.Out, *r.Timeline, r.Zone)
 	case r.Timeline != nil:
-		return view.Replay(t.Out, *r.Timeline, time.Local, t.Style())
-	case len(r.List.Failovers) == 0:
-		return t.Printf("the history has no failover of group %s\n", r.List.Group)
+		return view.Replay(t.Out, *r.Timeline, r.Zone, t.Style())
 	}
-	return view.Failovers(t.Out, r.List.Failovers, time.Local, t.Style())
+	var err error
+	if len(r.List.Failovers) == 0 {
+		err = t.Printf("the history has no failover of group %s\n", r.List.Group)
+	} else {
+		err = view.Failovers(t.Out, r.List.Failovers, r.Zone, t.Style())
+	}
+	if err != nil || len(r.List.Outages) == 0 {
+		return err
+	}
+	return view.Outages(t.Out, r.List.Outages, r.Zone, t.Style())
 }
 
 func newOperations(app *cmdutil.App) *cobra.Command {

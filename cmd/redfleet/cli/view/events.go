@@ -104,7 +104,11 @@ func Replay(w io.Writer, r replay.Replay, zone *time.Location, s Style) error {
 	}
 	fmt.Fprintf(&b, "%s  %s\n", s.bold(r.Title()), s.dim(r.Began.In(zone).Format(stamp)))
 	for _, f := range r.Summary {
-		hang(fmt.Sprintf("  %-9s", f.About), f.Text)
+		if head := fmt.Sprintf("  %-9s", f.About); f.About == replay.AboutRestore { // a wrapped command cannot be copied
+			fmt.Fprintln(&b, head+terminal.Line(f.Text))
+		} else {
+			hang(head, f.Text)
+		}
 	}
 	t := newTable(s, "after", "where", "what", "event")
 	t.SetColumnConfigs([]table.ColumnConfig{{Number: 1, Align: text.AlignRight, AlignHeader: text.AlignRight}, {Number: 3, WidthMax: s.remainingWidth(56), WidthMaxEnforcer: text.WrapSoft}})
@@ -136,4 +140,25 @@ func Failovers(w io.Writer, list []replay.Failover, zone *time.Location, s Style
 		}
 	}
 	return nil
+}
+
+// Outages writes one line per outage, and below it the writes that were lost.
+func Outages(w io.Writer, list []replay.Outage, zone *time.Location, s Style) error {
+	t := newTable(s, "outage", "at", "no writes for", "healthy after", "failover", "cause")
+	for _, o := range list {
+		state, healthy := string(o.State), ""
+		if o.Shard > 0 {
+			state = fmt.Sprintf("shard %d %s", o.Shard, state)
+		}
+		if o.Ongoing {
+			healthy = "not yet"
+		} else if !o.Healthy.IsZero() {
+			healthy = max(0, o.Healthy.Sub(o.Began)).Round(time.Second).String()
+		}
+		t.AppendRow(table.Row{state, o.Began.In(zone).Format(stamp), orDash(o.Lasted()), orDash(healthy), orDash(o.Failover), o.Cause})
+		for _, d := range o.Discarded {
+			t.AppendRow(table.Row{"", "", "", "", "", s.bad(fmt.Sprintf("%s lost about %d bytes of writes", d.Node, d.Bytes))})
+		}
+	}
+	return writeLines(w, "", "\n"+t.Render())
 }

@@ -25,6 +25,9 @@ func Nodes(w io.Writer, doc fleetstatus.Nodes, s Style) error {
 		if !n.OK {
 			agent = s.bad(n.Problem)
 		}
+		if !n.OfflineSince.IsZero() {
+			agent += " since " + n.OfflineSince.Local().Format(time.DateTime)
+		}
 		if n.Drained != nil {
 			agent += ", " + s.warn("drained")
 		}

@@ -1,7 +1,7 @@
 // What several views are made of.
 import { h } from './dom.js';
 import { state, now, changed } from './state.js';
-import { clock, known, number, sentence, span } from './words.js';
+import { clock, fullTime, known, localTimes, number, sentence, span } from './words.js';
 
 // Each tone has a shape of its own, for those who do not tell the colours apart.
 const shapes = {
@@ -26,9 +26,9 @@ export function links(kind, names, most = 4) {
   return [shown, names.length > most && h('span.dim', ` +${number(names.length - most)}`)];
 }
 
-export const ago = (at) => (known(at) ? h('time', { datetime: at, title: at }, `${span(now() - Date.parse(at))} ago`) : h('span.dim', 'never'));
+export const ago = (at) => (known(at) ? h('time', { datetime: at, title: fullTime(at) }, `${span(now() - Date.parse(at))} ago`) : h('span.dim', 'never'));
 
-export const time = (at) => known(at) && h('time', { datetime: at, title: at }, clock(at, now()));
+export const time = (at) => known(at) && h('time', { datetime: at, title: fullTime(at) }, clock(at, now()));
 
 export const heading = (title, ...beside) => h('div.heading', h('h1', { tabindex: -1 }, title), beside);
 
@@ -104,4 +104,4 @@ export function fetched(name, stamp, read, show) {
 }
 
 export const checks = (failed) => table(['Check.tight', 'Observed.wide', 'Expected.wide'], failed.map((c) => (
-  { key: c.name, 'data-check': c.name, cells: [status('bad', c.name), c.seen, h('span.dim', c.want)] })));
+  { key: c.name, 'data-check': c.name, cells: [status('bad', c.name), localTimes(c.seen), h('span.dim', c.want)] })));

@@ -21,10 +21,31 @@ export function bytes(n) {
 /** known: Go writes the year 1 for a time that is not set. */
 export const known = (at) => Date.parse(at) > 0;
 
+const two = (n) => String(n).padStart(2, '0');
+
+/** day is the date in this device's zone, as in 2026-12-26. */
+export function day(at) {
+  const then = new Date(at);
+  return `${then.getFullYear()}-${two(then.getMonth() + 1)}-${two(then.getDate())}`;
+}
+
+/** fullTime is the date and time in this device's zone. */
+export const fullTime = (at) => `${day(at)} ${clock(at, at)}`;
+
+/** utcOffset is that of this device's zone at a time, as in +02:00. */
+export function utcOffset(at) {
+  const east = -new Date(at).getTimezoneOffset();
+  return `${east < 0 ? '-' : '+'}${two(Math.floor(Math.abs(east) / 60))}:${two(Math.abs(east) % 60)}`;
+}
+
+/** localTimes converts the UTC times in a message to this device's zone. A quoted time is a command's argument, and stays. */
+export const localTimes = (text) => text
+  ?.replace(/(?<!")\b(\d{4}-\d\d-\d\d) (\d\d:\d\d(?::\d\d)?) UTC/g, (_, date, time) => fullTime(`${date}T${time}Z`));
+
 /** clock is in this device's zone, and names the day unless it is today. */
 export function clock(at, now) {
   const then = new Date(at);
-  const time = [then.getHours(), then.getMinutes(), then.getSeconds()].map((n) => String(n).padStart(2, '0')).join(':');
+  const time = [then.getHours(), then.getMinutes(), then.getSeconds()].map(two).join(':');
   const [, month] = then.toDateString().split(' ');
   return then.toDateString() === new Date(now).toDateString() ? time : `${then.getDate()} ${month} ${time}`;
 }
@@ -35,4 +56,4 @@ export function capital(text) {
   return /[^a-z]/.test(first) || state.nodes.has(first) || state.groups.has(first) ? text : text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-export const sentence = (text) => (text ? capital(withoutFlags(text.trim())).replace(/([^.?!])$/, '$1.') : '');
+export const sentence = (text) => (text ? capital(withoutFlags(localTimes(text).trim())).replace(/([^.?!])$/, '$1.') : '');

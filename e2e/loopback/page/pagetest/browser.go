@@ -151,6 +151,13 @@ func (p *Page) Screen(width, height int64, scheme string) {
 	}
 }
 
+// InTimeZone sets the device's time zone, such as "Asia/Kolkata".
+func (p *Page) InTimeZone(name string) {
+	p.t.Helper()
+	_, err := chromedp.Call(p.tab, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: name})
+	errtest.Must(p.t, err)
+}
+
 // Screenshot returns a PNG of the window.
 func (p *Page) Screenshot() []byte {
 	p.t.Helper()

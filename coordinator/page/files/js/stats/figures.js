@@ -47,13 +47,14 @@ export function memory(figures, { servers = [], full_shards: full } = {}) {
 
 /** Returns a function that gives a group's memory, keys and load as cells. Each update queries every agent, so a large fleet has fewer. */
 export function fleetFigures() {
-  /** @type {Totals[]} */
-  let groups = [];
-  if (may('top') || [...state.groups.keys()].some((name) => may('top', name))) {
-    const stamp = Math.floor(Date.now() / Math.max(refreshMs, 30 * state.nodes.size));
-    fetched('top', stamp, reader('top'), (/** @type {{groups: Totals[]}} */ top) => { ({ groups } = top); });
-  }
+  const stamp = Math.floor(Date.now() / Math.max(refreshMs, 30 * state.nodes.size));
   return (/** @type {string} */ name) => {
+    /** @type {Totals[]} */
+    let groups = [];
+    const only = may('top') ? '' : name; // a group's token must name its group
+    if (may('top', name)) {
+      fetched(`top ${only}`, stamp, reader('top', only), (/** @type {{groups: Totals[]}} */ top) => { ({ groups } = top); });
+    }
     const group = groups.find((g) => g.name === name);
     const total = group?.total;
     return [memory(total, group), orDash(total?.keys, quantity), orDash(total?.commands_per_s, quantity)];

@@ -3,6 +3,7 @@ import { h } from '../dom.js';
 import { groupsOf } from '../health.js';
 import { address, empty, filter, filtered, heading, link, links, paged, section, time } from '../parts.js';
 import { changed, state } from '../state.js';
+import { localTimes } from '../words.js';
 
 // What sentinels and agents saw is many lines for each failover, and its replay is made of them.
 const sighting = (e) => e.kind === 'sentinel' || e.kind === 'trace';
@@ -39,7 +40,8 @@ export function recentEvents(about, group) {
 export const eventList = (events, group, current) => h('ul.events.panel', events.map((e) => h('li', { key: e.id, 'data-kind': e.kind, 'data-code': e.code, 'aria-current': e.id === current && 'true' },
   time(e.at),
   h('p.where', !group && e.group && h('span', links('group', groupsOf(e), 2)), e.node && link('node', e.node), e.who !== `agent ${e.node}` && h('span.dim', e.who)),
-  h('div.what', h('p', what(e), e.kind === 'failover' && [' ', h('a.replay', { href: address('replay', e.group, e.id) }, 'Replay')]), e.why && h('p.dim.why', { title: e.why }, e.why)))));
+  h('div.what', h('p', what(e), e.kind === 'failover' && [' ', h('a.replay', { href: address('replay', e.group, e.id) }, 'Replay')]),
+    e.why && h('p.dim.why', { title: localTimes(e.why) }, localTimes(e.why))))));
 
 export const failoversOf = (group) => state.events.all().filter((e) => e.kind === 'failover' && e.group === group);
 

@@ -1,15 +1,15 @@
 // The whole fleet: sums, and its groups with the sick ones first.
 import { failedChecks } from '../advice.js';
-import { alertList } from '../alerts.js';
+import { alertList, unhealthyNote } from '../alerts.js';
 import { h } from '../dom.js';
 import { byTone, groupTone, mastersOf, nodeHealth, nodeTone, nodesOf, replicasOf, shardsOf, sick, underWay } from '../health.js';
-import { address, filter, filtered, heading, link, links, paged, section, status, table } from '../parts.js';
+import { address, filter, filtered, heading, link, links, paged, section, status, table, time } from '../parts.js';
 import { placeOf } from '../preference.js';
 import { serverBars } from '../progress.js';
 import { replacement } from '../replacement.js';
 import { now, state } from '../state.js';
 import { fleetFigures } from '../stats/figures.js';
-import { bytes, count, number, sentence, span } from '../words.js';
+import { bytes, count, localTimes, number, sentence, span } from '../words.js';
 import { recentEvents } from './events.js';
 import { operationList } from './operations.js';
 
@@ -72,7 +72,8 @@ function lastFailover() {
     e && h('p.legend', h('span', link('group', e.group), `: ${e.what}`), h('a.replay', { href: address('replay', e.group, e.id) }, 'Replay')));
 }
 
-const sickNode = (n) => h('li', { key: n.name }, h('p.line', link('node', n.name), status(nodeHealth(n).tone, nodeHealth(n).word)), h('p.dim', sentence(n.problem)), replacement(n));
+const sickNode = (n) => h('li', { key: n.name }, h('p.line', link('node', n.name), status(nodeHealth(n).tone, nodeHealth(n).word)),
+  h('p.dim', sentence(n.problem), n.offline_since && [' Offline since ', time(n.offline_since), '.']), replacement(n));
 
 function groupTable(groups) {
   const figuresOf = fleetFigures();
@@ -90,7 +91,8 @@ function groupRow(g, figures) {
   return {
     key: g.name, 'data-group': g.name, 'data-state': g.state, class: sick(tone) && tone,
     cells: [
-      [link('group', g.name), tone !== 'good' && h('p.reason', g.reason), g.progress && h('div.reason', serverBars(g, 1))],
+      [link('group', g.name), tone !== 'good' && h('p.reason', localTimes(g.reason)), unhealthyNote(g),
+        g.progress && h('div.reason', serverBars(g, 1))],
       status(tone, g.state),
       g.master || g.topology === 'cluster' ? [master, away] : h('span.dim', g.state === 'degraded' ? 'unknown' : 'none'),
       share(replicas.filter((r) => r.link === 'up').length, replicas.length),

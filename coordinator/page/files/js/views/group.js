@@ -1,13 +1,14 @@
 // One group: its verdict, its topology, its machines, and what happened to it.
 import { moveMaster, restart, unavailable } from '../actions.js';
 import { failedChecks } from '../advice.js';
-import { alertList } from '../alerts.js';
+import { alertList, unhealthyNote } from '../alerts.js';
 import { h } from '../dom.js';
 import { groupTone, groupsOf, nodeTone, nodesOf, sickFirst, underWay } from '../health.js';
 import { address, ago, empty, facts, heading, paged, section, status } from '../parts.js';
 import { awayNote, placeOf } from '../preference.js';
 import { serverBars } from '../progress.js';
 import { may, state } from '../state.js';
+import { day, localTimes } from '../words.js';
 import { eventList, failoversOf, recentEvents } from './events.js';
 import { nodeTable } from './nodes.js';
 import { operationList } from './operations.js';
@@ -28,7 +29,7 @@ export function groupView(name) {
     heading(name, h('span.pill', { class: groupTone(g), 'data-state': g.state }, status(groupTone(g), g.state)),
       h('div.actions', may('clients', name) && h('a.button', { id: 'clients', href: address('clients', name) }, 'Busiest clients'),
         h('a.button', { href: address('connect', name) }, 'Connect'), buttons)),
-    h('p.verdict', g.reason),
+    h('div.verdict', h('p', localTimes(g.reason)), unhealthyNote(g)),
     g.interrupted && h('p.verdict', { 'data-interrupted': true }, status('warn', `The last ${g.interrupted.kind} was interrupted.`),
       ' The group may have only part of the data. To keep it and dismiss this warning, run ', h('code', `redfleet operations abort ${g.interrupted.id}`)),
     awayNote(g),
@@ -45,7 +46,7 @@ export function groupView(name) {
         g.spec && section('Settings', null, facts(settings(g.spec).filter(([key]) => key !== 'name')))),
       h('div',
         running.length > 0 && section('In progress', null, operationList(running)),
-        outages(name),
+        outages(g),
         section('Details', null, facts(details(g))),
         g.backup && section('Backups', [g.backup.late && status('bad', 'late'), h('a', { href: address('backups', name) }, 'All backups')], facts(backups(g.backup))),
         failovers.length > 0 && section('Failovers', null, paged('failovers', failovers, (some) => eventList(some, name), '', 3)),
@@ -62,7 +63,7 @@ function details({ evicting, site, preferred_master: preference, adopted, tls, u
     ['credentials', version ? `version ${version}` : 'none yet'],
     ['users', users?.join(', ')],
     ['tls', tls && `${tls.stage}, port ${tls.port}`],
-    ['next certificate to expire', next && status(next.soon ? 'warn' : 'good', `${next.name || next.of}, on ${next.ends.slice(0, 10)}`)],
+    ['next certificate to expire', next && status(next.soon ? 'warn' : 'good', `${next.name || next.of}, on ${day(next.ends)}`)],
   ];
 }
 

@@ -2,7 +2,7 @@
 import { drain, unavailable } from '../actions.js';
 import { h } from '../dom.js';
 import { nodeHealth, nodeTone, sick, sickFirst } from '../health.js';
-import { ago, empty, facts, filter, filtered, heading, link, paged, section, status, table } from '../parts.js';
+import { ago, empty, facts, filter, filtered, heading, link, paged, section, status, table, time } from '../parts.js';
 import { replacement } from '../replacement.js';
 import { state } from '../state.js';
 import { count, sentence } from '../words.js';
@@ -20,7 +20,7 @@ export function nodesView() {
 
 /** nodeTable tells of all that the machines run, or of one group's instances. */
 export function nodeTable(nodes, group) {
-  const columns = ['Node.lead', 'State.state', ...(group ? [] : ['Address', 'Zone']), 'Instances.wide', 'Last report.tight', '.end'];
+  const columns = ['Node.lead', 'State.state', ...(group ? [] : ['Address', 'Zone']), 'Instances.wide', 'Offline since.tight', '.end'];
   return table(columns, nodes.map((n) => {
     const { tone, word } = nodeHealth(n);
     const instances = n.instances.filter((i) => !group || i.group === group);
@@ -31,7 +31,7 @@ export function nodeTable(nodes, group) {
         status(tone, word),
         ...(group ? [] : [h('span.addr', n.address), n.zone]),
         h('span.runs', { class: !n.ok && 'dim' }, spareTag(n), !n.ok && instances.length > 0 && h('span.fine', 'last reported:'), instances.slice(0, 6).map((i) => runs(i, !group)), instances.length > 6 && h('span.dim', `+${instances.length - 6}`)),
-        ago(n.said_at),
+        time(n.offline_since),
         drain(n, 'small'),
       ],
     };
@@ -62,7 +62,8 @@ export function nodeView(name) {
     unavailable([drain(n)]),
     h('div.columns',
       h('div',
-        section('Last report', h('span.dim', ago(n.said_at)), paged('instances', n.instances, instances, 'No instances.')),
+        section('Instances', n.offline_since && h('span.dim', 'offline since ', time(n.offline_since)),
+          paged('instances', n.instances, instances, 'No instances.')),
         section('Details', null, facts([
           ['address', n.address], ['zone', n.zone], ['drained', n.drained && [`by ${n.drained.by}, `, ago(n.drained.at)]],
           ['engines', n.engines.map((e) => [e.name, e.version, e.problem].filter(Boolean).join(' ')).join(', ')],

@@ -1,81 +1,68 @@
-// A group's outages, one row each. The coordinator marks the events with which they begin, change and end.
+// A group's outages, as in `redfleet replay --list`.
 import { h } from '../dom.js';
-import { groupsOf } from '../health.js';
 import { address, paged, section, status, time } from '../parts.js';
-import { now, state } from '../state.js';
-import { sentence, span } from '../words.js';
+import { now } from '../state.js';
+import { number, sentence, span } from '../words.js';
 
 /**
- * @typedef {{id: string, at: string, node?: string, what: string, why?: string, kind?: string, code?: string,
- *   outage?: 'degraded' | 'down' | 'over'}} Event
- * @typedef {{stages: Event[], events: Event[], end?: Event}} Outage
+ * These documents are described in docs/reference/json.md.
+ * @typedef {{node: string, bytes: number, restore?: string}} Discarded
+ * @typedef {{state: 'down' | 'refusing' | 'degraded', shard?: number, cause: string, began: string, until?: string,
+ *   least_ms?: number, most_ms?: number, ongoing: boolean, healthy?: string, failover?: string, discarded?: Discarded[]}} Outage
  */
 
-// A node is declared offline, and a failover is recorded, some seconds after the fault.
-const delayMs = 60_000;
+// Longer outages are shown in minutes or hours, without their bounds.
+const exactMs = 600_000;
+
+/** @param {{name: string, outages?: Outage[]}} group */
+export function outages({ name, outages: all = [] }) {
+  const list = (/** @type {Outage[]} */ some) => h('ul.list.panel', some.map((o) => row(o, name)));
+  return all.length > 0 && section('Outages', null, paged('outages', [...all].reverse(), list, '', 5));
+}
 
 /**
- * outagesOf divides a group's events into outages, newest first.
+ * elapsed is the time from the start of an outage until a time, or until now.
+ * @param {Outage} o
+ * @param {string} [until]
+ */
+function elapsed(o, until) {
+  const ms = (until ? Date.parse(until) : now()) - Date.parse(o.began);
+  return ms < 1000 ? 'under 1 s' : span(ms);
+}
+
+/**
+ * lasted is the time without writes. Its bounds are rounded outwards.
+ * @param {Outage} o
+ */
+function lasted(o) {
+  if (!o.most_ms || o.most_ms > exactMs) return `about ${elapsed(o, o.until).replace('under ', '')}`;
+  const [least, most] = [Math.floor((o.least_ms ?? 0) / 100) / 10, Math.ceil(o.most_ms / 100) / 10];
+  return least ? `${least} to ${most} s` : `at most ${most} s`;
+}
+
+/** @param {Outage} o */
+function durations(o) {
+  if (o.state === 'degraded') return status('warn', `degraded for ${elapsed(o, o.healthy)}`);
+  const what = o.state === 'refusing' ? 'writes refused' : `${o.shard ? `shard ${o.shard} ` : ''}down`;
+  if (!o.until) return status('bad', `${what} for ${elapsed(o)}`);
+  return [status('bad', o.state === 'refusing' ? `${what} for ${lasted(o)}` : `${what}, back after ${lasted(o)}`),
+    o.ongoing && status('warn', `unhealthy for ${elapsed(o)}`),
+    o.healthy && o.state === 'down' && status('warn', `healthy after ${elapsed(o, o.healthy)}`)];
+}
+
+/** @param {Discarded} d */
+const loss = (d) => h('p', { 'data-discarded': d.node },
+  status('bad', 'writes lost'), ` A sync discarded about ${number(d.bytes)} bytes of writes on ${d.node}.`,
+  d.restore && [' To load them into a new group, run there: ', h('code', d.restore)]);
+
+/**
+ * @param {Outage} o
  * @param {string} group
  */
-function outagesOf(group) {
-  const events = /** @type {Event[]} */ (state.events.all()).filter((e) => groupsOf(e).includes(group)).reverse();
-  /** @type {Outage[]} */
-  const all = [];
-  for (const e of events) {
-    if (e.outage && e.outage !== 'over' && (!all.length || all[0].end)) all.unshift({ stages: [e], events: [] });
-    else if (all.length && !all[0].end && e.outage === 'over') all[0].end = e;
-    else if (e.outage && e.outage !== 'over' && !e.node) all[0].stages.push(e);
-    if (all.length && (!all[0].end || Date.parse(e.at) <= Date.parse(all[0].end.at))) all[0].events.push(e);
-  }
-  return all;
-}
-
-/** @param {string} group */
-export function outages(group) {
-  const all = outagesOf(group);
-  const list = (/** @type {Outage[]} */ some) => h('ul.list.panel', some.map((o) => row(o, group)));
-  return all.length > 0 && section('Outages', null, paged('outages', all, list, '', 5));
-}
-
-/**
- * cause prefers a lost node to the first symptoms, which are often only a failed connection.
- * @param {Outage} outage
- */
-function cause({ stages, events }) {
-  const early = events.filter((e) => Date.parse(e.at) - Date.parse(stages[0].at) < delayMs);
-  const lost = early.filter((e) => e.code === 'node-offline').map((e) => `Node ${e.node} went offline.`);
-  const first = early.find((e) => e.outage === 'down') ?? stages[0];
-  return [...new Set(lost)].join(' ') || sentence(first.why || first.what);
-}
-
-/**
- * durations all count from the start. The time in the state "down" would be too short, because a group whose master has
- * died is only degraded until the sentinels agree.
- * @param {Outage} outage
- */
-function durations({ stages, end }) {
-  const until = (/** @type {Event | undefined} */ e) => {
-    const ms = (e ? Date.parse(e.at) : now()) - Date.parse(stages[0].at);
-    return ms < 1000 ? 'under 1 s' : span(ms);
-  };
-  const down = stages.findLastIndex((e) => e.outage === 'down');
-  const back = stages[down + 1] ?? end;
-  if (down < 0) return status('warn', `degraded for ${until(end)}`);
-  if (!back) return status('bad', `down for ${until(end)}`);
-  return [status('bad', `down, back after ${until(back)}`),
-    back !== end && status('warn', end ? `healthy after ${until(end)}` : `unhealthy for ${until(end)}`)];
-}
-
-/**
- * @param {Outage} outage
- * @param {string} group
- */
-function row(outage, group) {
-  const { stages: [first], events, end } = outage;
-  const failover = events.find((e) => e.kind === 'failover');
-  return h('li.outage', { key: first.id, 'data-outage': end ? 'over' : 'ongoing' },
-    h('p', time(first.at), ' ', !end && [h('span.tag.strong', 'ongoing'), ' '], cause(outage),
-      failover && [' ', h('a.replay', { href: address('replay', group, failover.id) }, 'Replay')]),
-    h('p.legend', durations(outage)));
+function row(o, group) {
+  return h('li.outage', { key: `${o.began} ${o.state} ${o.shard}`, 'data-outage': o.ongoing ? 'ongoing' : 'over', 'data-stage': o.state },
+    h('p', time(o.began), ' ', o.ongoing && [h('span.tag.strong', 'ongoing'), ' '], sentence(o.cause),
+      o.failover && [' ', h('a.replay', { href: address('replay', group, o.failover) }, 'Replay')]),
+    h('p.legend', durations(o)),
+    o.discarded?.map(loss));
 }

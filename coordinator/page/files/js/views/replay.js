@@ -3,23 +3,26 @@ import { get } from '../api.js';
 import { h } from '../dom.js';
 import { fetched, heading, link, paged, section } from '../parts.js';
 import { now, state } from '../state.js';
+import { utcOffset } from '../words.js';
 import { eventList, failoversOf } from './events.js';
 
-// What the sentinels and proxies saw is told for a while after the failover.
+// What the sentinels and proxies saw is told for a while after the failover. Discarded writes can be reported much later.
 const lateNews = 60_000;
 
 let image;
 
 export function replayView(group, event) {
   const e = state.events.get(event);
+  const query = { group, ...(event && { event }), 'utc-offset': utcOffset(e?.at ?? now()) };
   const read = async () => {
-    const svg = await (await get('replay', { group, ...(event && { event }), output: 'svg' })).blob();
+    const svg = await (await get('replay', { ...query, output: 'svg' })).blob();
     URL.revokeObjectURL(image);
     image = URL.createObjectURL(new Blob([svg], { type: 'image/svg+xml' }));
     return image;
   };
-  const stamp = e && now() - Date.parse(e.at) < lateNews ? state.events.all().find((other) => other.group === group)?.id ?? '' : '';
-  const told = async () => (await get('replay', { group, ...(event && { event }), output: 'table' })).text();
+  const recent = e && now() - Date.parse(e.at) < lateNews;
+  const stamp = state.events.all().find((other) => other.group === group && (recent || other.severity === 'critical'))?.id ?? '';
+  const told = async () => (await get('replay', { ...query, output: 'table' })).text();
   return [
     heading(['Failover of ', link('group', group)]),
     h('div.columns.replayed',
