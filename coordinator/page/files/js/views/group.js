@@ -54,7 +54,8 @@ export function groupView(name) {
   ];
 }
 
-function details({ evicting, site, preferred_master: preference, adopted, tls, users, certificates: [next] = [], credentials_version: version }) {
+function details({ evicting, site, preferred_master: preference, adopted, tls, users, certificates = [], credentials_version: version }) {
+  const next = certificates.find((c) => !c.expired);
   return [
     ['memory', evicting && 'evicting keys to stay within maxmemory'],
     ['site', site && `${site.state} in epoch ${site.epoch}; ${site.other_servers_reached} of the other site's ${site.other_servers} servers are reachable`],
