@@ -139,8 +139,9 @@ func TestTenThousandNodesLong(t *testing.T) {
 func TestFormatsLong(t *testing.T) {
 	t.Parallel()
 	p := pagetest.Open(t, newModel(t, api.Snapshot{Whole: true}).url)
+	p.InTimeZone("Asia/Kolkata")
 	pairs := pagetest.Eval[[][2]string](p, `(async () => {
-		const { number, clock } = await import('./js/words.js'), { state } = await import('./js/state.js');
+		const { number, clock, localTimes } = await import('./js/words.js'), { state } = await import('./js/state.js');
 		const names = ['n10', 'N3', 'n2', 'db-2.a10', 'db-10', 'db-2.a9', 'db', '10.0.0.11', '10.0.0.9', 'n2b'];
 		state.nodes.take(Object.fromEntries(names.map((name) => [name, {}])), true);
 		const sorted = state.nodes.all().map((n) => n.id);
@@ -149,6 +150,8 @@ func TestFormatsLong(t *testing.T) {
 		return [
 			...[0, 999, 1000, 16384, 123456789].map((n) => [number(n), n.toLocaleString('en')]),
 			[clock(at, at), time],
+			[localTimes('from 2026-03-05 23:00:00 UTC until 23:30:00 UTC'), 'from 2026-03-06 04:30:00 until 05:00:00'],
+			[localTimes('--to "2026-03-05 23:00:00 UTC"'), '--to "2026-03-05 23:00:00 UTC"'],
 			[clock(at, new Date(2026, 2, 6)), at.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' }) + ' ' + time],
 			[sorted.join(), names.sort(new Intl.Collator('en', { numeric: true }).compare).join()],
 		];

@@ -40,7 +40,10 @@ export function utcOffset(at) {
 
 /** localTimes converts the UTC times in a message to this device's zone. A quoted time is a command's argument, and stays. */
 export const localTimes = (text) => text
-  ?.replace(/(?<!")\b(\d{4}-\d\d-\d\d) (\d\d:\d\d(?::\d\d)?) UTC/g, (_, date, time) => fullTime(`${date}T${time}Z`));
+  ?.replace(/(?<!")\b(\d{4}-\d\d-\d\d) (\d\d:\d\d(?::\d\d)?) UTC/g, (_, date, time) => fullTime(`${date}T${time}Z`))
+  .replace(/(?<!\d )\b(\d\d:\d\d:\d\d) UTC/g, (_, time) => timeOfDay(`${new Date().toISOString().slice(0, 10)}T${time}Z`));
+
+const timeOfDay = (at) => clock(at, at);
 
 /** clock is in this device's zone, and names the day unless it is today. */
 export function clock(at, now) {
