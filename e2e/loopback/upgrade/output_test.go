@@ -5,6 +5,7 @@ package upgrade
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -97,6 +98,10 @@ func flatten(out map[string]any, path string, value any) {
 
 func nameOf(i int, element any) string {
 	fields, _ := element.(map[string]any)
+	if fields["name"] != nil {
+		fields = maps.Clone(fields)
+		delete(fields, "id") // a later version may add one
+	}
 	var names []string
 	for _, key := range identifyingFields {
 		if text, ok := fields[key].(string); ok {
@@ -120,6 +125,7 @@ func TestOutputComparisonLong(t *testing.T) {
 	for is, want := range map[string]string{
 		was: "",
 		`{"ok": true, "more": 1, "checks": [{"name": "new"}, {"name": "roles", "ok": true, "seen": "b", "age_s": 2}], "none": []}`: "",
+		strings.Replace(was, `"name"`, `"id": "added", "name"`, 1):                                                                 "",
 		`{"checks": [{"name": "roles", "ok": true, "seen": "a", "age_s": 1}], "none": []}`:                                         ".ok is gone",
 		`{"ok": "yes", "checks": [{"name": "roles", "ok": true, "seen": "a", "age_s": 1}], "none": []}`:                            ".ok was true and is yes",
 		`{"ok": true, "checks": [{"name": "roles", "ok": false, "seen": "a", "age_s": "1"}], "none": null}`: ".checks[roles].age_s was 1 and is 1; " +
