@@ -92,8 +92,6 @@ func TestShardPlacement(t *testing.T) {
 }
 
 // The Service keeps serving the other shards while both copies of one are down.
-//
-//suite:kubernetes
 func TestLostShard(t *testing.T) {
 	g := newGroup(t)
 	errtest.Must(t, g.apply(redis8+", topology: cluster, config: {cluster-require-full-coverage: 'no'}"))
