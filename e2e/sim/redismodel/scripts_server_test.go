@@ -33,7 +33,7 @@ func masterReplies(s *scriptRun) {
 		"DBSIZE", "KEYS n*", "ECHO x", "NONSENSE x", "GET", "SELECT 99", "CONFIG GET requirepass", "CONFIG GET repl-backlog-size", "CONFIG GET nothing",
 		"CONFIG GET replica-priority", "CONFIG GET slave-priority", "CONFIG SET replica-priority 7", "CONFIG GET replica-priority",
 		"CONFIG SET nonsense 1", "CONFIG SET databases 3", "WAIT 1 50", "WAIT 0 50", "REPLICAOF NO ONE", "REPLICAOF "+s.g.host(8)+" 99999",
-		"ACL WHOAMI", "ACL GETUSER nobody", "CLIENT GETNAME", "EXEC", "DISCARD-X", "SUBSCRIBE c", "PUBLISH c m", "AUTH wrong", "HELLO 9",
+		"ACL WHOAMI", "ACL GETUSER nobody", "CLIENT GETNAME", "EXEC", "DISCARD-X", "PUBLISH c m", "SUBSCRIBE c", "AUTH wrong", "HELLO 9",
 		"CONFIG SET min-replicas-to-write 1", "SET a b", "GET t", "CONFIG SET min-replicas-to-write 0", "SET a b", "ACL GETUSER default")
 	v, err := s.send(s.redis(1), s.password, []string{"MULTI"}, []string{"SET", "m", "1"}, []string{"INCR", "m"}, []string{"EXEC"})
 	s.see("a transaction: %s %v", v.plain(), err)
