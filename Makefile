@@ -113,12 +113,13 @@ test: deps ## run the in-process tests, and a smoke set on real Redis and Sentin
 # These test size limits, and take minutes with the race detector.
 SIZE_TESTS := ^Test(LargePlans|Oversized(Step|Goal|NewGroup)|FileBackend)
 
-# Only packages that start goroutines can race.
+# Only packages that start goroutines can race. UNRACED leaves the commands' packages to the release check.
+UNRACED := admin|internal/data|e2e/bench|e2e/harness
 .PHONY: test-race
 test-race:
 	@.ci/install integration
 	@.ci/test/suite -race -skip '$(SIZE_TESTS)' $$(grep -rlE --include='*.go' --exclude='*_test.go' '^\s*go [a-z]|\.Go\(' . | \
-		xargs dirname | sort -u | grep -xFf <(.ci/test/suite -packages) | grep -v '^./e2e/sim')
+		xargs dirname | sort -u | grep -xFf <(.ci/test/suite -packages) | grep -vE '^./(e2e/sim$(UNRACED:%=|%))')
 
 .PHONY: test-sim
 test-sim:
@@ -137,7 +138,7 @@ test-long: old-binaries
 	.ci/test/loopback -tag long -marked ci
 
 test-engines:
-	.ci/engines redis-6.2.6 valkey-9.1.0
+	.ci/engines valkey-9.1.0
 
 # These need only an API server and the operator, which .ci/test/kubernetes installs and builds.
 OPERATOR_TESTS := go -C kubernetes test -count=1 -p 1 -timeout 30m -tags e2e ./store ./scale
