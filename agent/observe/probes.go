@@ -3,6 +3,8 @@ package observe
 import (
 	"context"
 	"errors"
+	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,7 +39,7 @@ func (p *probes) poll(
 	ctx context.Context, via redis.Network, now time.Time, g fleet.InstanceGoal, password secret.Password,
 ) []fleet.PeerProbe {
 	if p.start(ctx, via, now, g, password) && g.Seed == nil {
-		p.wg.Wait() // bounded by probeTimeout
+		p.wg.Wait() // bounded by probeTimeout, because the first round repeats nothing
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -50,9 +52,10 @@ func (p *probes) start(ctx context.Context, via redis.Network, now time.Time, g 
 	defer p.mu.Unlock()
 	first := p.at.IsZero()
 	if !p.running && now.Sub(p.at) >= p.every(g) {
-		ctx, p.cancel = context.WithTimeout(ctx, probeTimeout)
+		ctx, p.cancel = context.WithCancel(ctx)
 		p.running, p.at = true, now
-		p.wg.Go(func() { p.round(ctx, via, g, password.Reveal()) })
+		before := p.results
+		p.wg.Go(func() { p.round(ctx, via, g, password.Reveal(), before) })
 		return first
 	}
 	return false
@@ -73,7 +76,9 @@ func (p *probes) every(g fleet.InstanceGoal) time.Duration {
 	return probeInterval
 }
 
-func (p *probes) round(ctx context.Context, via redis.Network, g fleet.InstanceGoal, password string) {
+// round probes every peer. One that passed before gets a second attempt after a timeout: a single stall, of that server or
+// of this host, must not degrade the group and block its switchovers.
+func (p *probes) round(ctx context.Context, via redis.Network, g fleet.InstanceGoal, password string, before []fleet.PeerProbe) {
 	var results []fleet.PeerProbe
 	for _, m := range g.Servers {
 		if m.Addr != g.Addr {
@@ -83,7 +88,11 @@ func (p *probes) round(ctx context.Context, via redis.Network, g fleet.InstanceG
 	var wg sync.WaitGroup
 	for i := range results {
 		wg.Go(func() {
-			if err := via.Probe(ctx, results[i].Addr, password); err != nil {
+			timedOut, err := probe(ctx, via, results[i].Addr, password)
+			if timedOut && slices.Contains(before, fleet.PeerProbe{Addr: results[i].Addr}) {
+				_, err = probe(ctx, via, results[i].Addr, password)
+			}
+			if err != nil {
 				results[i].Error = err.Error()
 				if errors.Is(err, redis.ErrUnreachable) && redis.ErrorReply(err) == "" {
 					results[i].Code = fleet.CodeUnreachable
@@ -96,6 +105,14 @@ func (p *probes) round(ctx context.Context, via redis.Network, g fleet.InstanceG
 	defer p.mu.Unlock()
 	p.results, p.running = results, false
 	p.cancel()
+}
+
+func probe(ctx context.Context, via redis.Network, addr fleet.Addr, password string) (timedOut bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	err = via.Probe(ctx, addr, password)
+	var network net.Error
+	return errors.As(err, &network) && network.Timeout(), err
 }
 
 // stop cancels a running round and waits for it.

@@ -131,7 +131,8 @@ func (m *model) measureRest(t *testing.T, groups []*group) (u usage) {
 		metrics := scrape(t)
 		serving := metrics.resources("redfleet_group_state", `state="serving"`)
 		if trouble := metrics.lines("redfleet_trouble"); len(serving) != len(groups) || len(trouble) > 0 {
-			t.Errorf("%d of %d resources are serving, with the trouble %.1000s", len(serving), len(groups), fmt.Sprint(trouble))
+			t.Errorf("%d of %d resources are serving, with the trouble %.1000s and the failing checks %.1000s",
+				len(serving), len(groups), fmt.Sprint(trouble), fmt.Sprint(metrics.lines("redfleet_group_check_failed")))
 		}
 	}
 	took := time.Since(began)
