@@ -80,7 +80,8 @@ func objectEdits() []edit {
 		backup: {url: 's3://bucket/edited', credentialsSecret: absent, schedule: '0 3 29 2 *', keep: 19, keepFor: 23h, log: true},
 		jobs: {deadline: 777s, resources: {requests: {cpu: 12m}}}`,
 		map[string]string{
-			"proxies": `"replicas":2`, "deletionPolicy": `"whenDeleted":"Delete"`, "storage.size": `"storage":"2Gi"`,
+			"proxies":        `"replicas":2,"revisionHistoryLimit"`, // the spec's; the status also has 2 during a rollout
+			"deletionPolicy": `"whenDeleted":"Delete"`, "storage.size": `"storage":"2Gi"`,
 			"storage.storageClassName": `"storageClassName":"local","volumeMode":"Filesystem"},"status":{"phase":"Pending"`,
 			"inheritedMetadata.labels": `"team":"blue"`, "inheritedMetadata.annotations": `"owner":"green"`,
 			"proxyTemplate": `"tier":"front"`, "proxyResources": `"cpu":"11m"`,
