@@ -6,6 +6,7 @@ import (
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/trace"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // executeStep executes a step, and passes the results that apply to the running process to the observer.
@@ -60,10 +61,28 @@ func (a *agent) executeStep(ctx context.Context, s converge.Step) error {
 		if err == nil && !s.Again && g.Cluster != nil {
 			a.trace.Action(g, trace.TakeoverRequested(&g, s.Master, began))
 		}
+	case converge.RaisePriority, converge.LowerPriority:
+		if err == nil {
+			a.announcePriority(ctx, t)
+		}
 	case converge.Elect:
 		a.observer.RecordTakeoverRequest(s.Instance)
 	case converge.TryWrite:
 		a.observer.TriedWrite(s.Instance, err == nil)
 	}
 	return err
+}
+
+// LabelPriority is the effect label of announcePriority.
+const LabelPriority effect.Label = "agent: make the sentinels read a replica's new priority"
+
+// announcePriority makes the group's sentinels notice a server's new priority. If that fails, they do at their next poll.
+func (a *agent) announcePriority(ctx context.Context, t apply.Target) {
+	for _, m := range t.Goal.Sentinels {
+		a.background.Go(func() {
+			client := t.Network.Sentinel(m.Addr, t.Goal.SentinelPassword(t.Password.Reveal()))
+			defer client.Close()
+			_ = a.effects.Do(ctx, LabelPriority, client.PollSoon)
+		})
+	}
 }

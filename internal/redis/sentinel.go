@@ -13,6 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/resp"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // SentinelClient is a client for one sentinel. It is safe for concurrent use.
@@ -189,6 +190,28 @@ func parseAddr(list []any) fleet.Addr {
 func (s *SentinelClient) SetOption(ctx context.Context, master, name, value string) error {
 	_, err := s.do(ctx, "SENTINEL", "SET", master, name, value)
 	return err
+}
+
+// PollSoon makes the sentinel read the INFO of its servers within about a second, instead of ten. It shortens the
+// interval for a moment, which needs Redis 7 and does not outlast the process.
+func (s *SentinelClient) PollSoon(ctx context.Context) error {
+	const usual, twoTicks = 10 * time.Second, 200 * time.Millisecond
+	set := func(ctx context.Context, interval time.Duration) error {
+		_, err := s.do(ctx, "SENTINEL", "DEBUG", "info-period", interval.Milliseconds())
+		return err
+	}
+	// A sentinel promotes no replica whose INFO is older than three intervals, so each exceeds a third of the one before.
+	const first, second = 3500 * time.Millisecond, 1200 * time.Millisecond
+	err := set(ctx, first)
+	if ErrorReply(err) != "" {
+		return err
+	}
+	if err == nil && ctxtime.Sleep(ctx, twoTicks) == nil {
+		if err = set(ctx, second); err == nil {
+			_ = ctxtime.Sleep(ctx, second)
+		}
+	}
+	return errors.Join(err, set(context.WithoutCancel(ctx), usual))
 }
 
 // Vote returns the sentinel's last leader vote for a master, and its epoch. After SENTINEL

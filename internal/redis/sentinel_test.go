@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -422,5 +423,26 @@ func TestDownloadingClientIsNoReplica(t *testing.T) {
 	})
 	if v := observe(t, dialSentinel(t, s.addr), false); len(v.Replicas)+len(v.Report.Replicas) > 0 {
 		t.Errorf("the replicas are %+v", v.Report.Replicas)
+	}
+}
+
+// TestPollSoon changes a priority just after the sentinel has read it, so its next poll would be ten seconds later.
+func TestPollSoon(t *testing.T) {
+	t.Parallel()
+	m := secured(t)
+	r := replicaOf(t, m)
+	s := sentinel(t, 0, m.addr, fmt.Sprintf("sentinel known-replica main %s %d", r.addr.Host, r.addr.Port))
+	c := dialSentinel(t, s.addr)
+	waittest.For(t, waittest.Limit, "the replica's INFO is there", func() bool {
+		v := observe(t, c, false)
+		return len(v.Replicas) == 1 && v.Replicas[0].LinkUp
+	})
+	errtest.Must(t, dial(t, r.addr, password).ConfigSet(t.Context(), "replica-priority", "7"))
+	errtest.Must(t, c.PollSoon(t.Context()))
+	waittest.For(t, 5*time.Second, "it has the new priority", func() bool { return observe(t, c, false).Report.Replicas[0].Priority == 7 })
+	raw := goredis.NewClient(&goredis.Options{Addr: s.addr.String(), Password: password, Protocol: 2})
+	defer raw.Close()
+	if settings := fmt.Sprint(raw.Do(t.Context(), "SENTINEL", "DEBUG").Val()); !strings.Contains(settings, "INFO-PERIOD 10000 ") {
+		t.Errorf("the interval was not restored: %s", settings)
 	}
 }
