@@ -6,8 +6,10 @@
 package positions
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -45,6 +47,32 @@ type Local struct {
 // Load reads an instance's record and its agent's memory. A file that is unreadable, or belongs to another group, shard or
 // site epoch, counts as missing.
 func Load(dataDir string, store *state.Store, g *fleet.InstanceGoal, m converge.Memory) Local {
+	return new(loader).load(dataDir, store, g, m)
+}
+
+// loader reads the files each time, but decodes them only if they have changed.
+type loader struct {
+	record decoded[newest.PositionRecord]
+	memory decoded[newest.Memory]
+}
+
+// decoded is a JSON text with its value, which is zero if the text is invalid.
+type decoded[T any] struct {
+	text  []byte
+	value T
+}
+
+// of returns the value of text. Its slices and maps are shared with later results.
+func (d *decoded[T]) of(text []byte) T {
+	if !bytes.Equal(text, d.text) {
+		if *d = (decoded[T]{text: text}); json.Unmarshal(text, &d.value) != nil {
+			*d = decoded[T]{text: text}
+		}
+	}
+	return d.value
+}
+
+func (c *loader) load(dataDir string, store *state.Store, g *fleet.InstanceGoal, m converge.Memory) Local {
 	shard := 0
 	if g.Cluster != nil {
 		_, own := g.Cluster.Own()
@@ -52,13 +80,17 @@ func Load(dataDir string, store *state.Store, g *fleet.InstanceGoal, m converge.
 	}
 	key := fmt.Sprintf("%s/%d/%d", g.GroupID, shard, m.Site.Epoch)
 	l := Local{goal: g, node: fleet.NodeAt(slices.Concat(g.Servers, g.Sentinels), g.Addr), dir: apply.Dir(dataDir, g.ID)}
-	text, err := safefile.Read(filepath.Join(l.dir, recordFile))
-	if err != nil || json.Unmarshal(text, &l.record) != nil || l.record.Key != key {
+	record, _ := safefile.Read(filepath.Join(l.dir, recordFile))
+	if l.record = c.record.of(record); l.record.Key != key {
 		l.record = newest.PositionRecord{Key: key}
 	}
-	if store.Copies(g.ID, &l.memory) != nil || l.memory.Key != key {
+	var memory json.RawMessage
+	_ = store.Copies(g.ID, &memory)
+	if l.memory = c.memory.of(memory); l.memory.Key != key {
 		l.memory = newest.Memory{Key: key}
 	}
+	l.record.History, l.record.Samples = slices.Clone(l.record.History), slices.Clone(l.record.Samples)
+	l.memory.Seen = maps.Clone(l.memory.Seen)
 	return l
 }
 

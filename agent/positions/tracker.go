@@ -88,6 +88,7 @@ type Tracker struct {
 	wake   chan struct{}
 
 	// The remaining fields belong to Run.
+	files   loader
 	boards  boards
 	servers map[fleet.Addr]*redis.Server
 	access  string
@@ -186,7 +187,7 @@ func (t *Tracker) disconnect() {
 // poll records and publishes the node's answer, evaluates the rule if necessary, and returns the delay until the next poll.
 func (t *Tracker) poll(ctx context.Context, in *Input) time.Duration {
 	t.connect(in)
-	l := Load(t.DataDir, t.Store, &in.Goal, in.Facts.Memory)
+	l := t.files.load(t.DataDir, t.Store, &in.Goal, in.Facts.Memory)
 	ro := round{Tracker: t, Local: &l, in: in}
 	if ro.covered() && t.lastRecord.Key == l.record.Key {
 		l.record = t.lastRecord

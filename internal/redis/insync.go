@@ -29,7 +29,7 @@ func (s *Server) InSync(ctx context.Context) (insync.Server, error) {
 	server := ParseInSync(info)
 	server.Fsyncs = server.Fsyncs && directive(replies[3]) == "always" && directive(replies[4]) == "no"
 	server.AOFOff = directive(replies[0]) == "no"
-	if note := insync.FindNote(users); note.RunID == server.RunID {
+	if note := s.notes.Find(users); note.RunID == server.RunID {
 		server.Note = note
 	}
 	return server, nil

@@ -12,12 +12,14 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/insync"
 )
 
 // Server is a client for one server. It is safe for concurrent use.
 type Server struct {
 	conn
 	modules atomic.Pointer[processModules]
+	notes   insync.NoteCache
 }
 
 // Dial prepares a client; the first call connects.

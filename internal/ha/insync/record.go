@@ -15,6 +15,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/ha/newest"
@@ -132,6 +133,25 @@ func FindNote(users []string) (n Note) {
 		return Note{}
 	}
 	return n
+}
+
+// NoteCache is FindNote for repeated reads of one server, whose note rarely changes. The zero value is ready to use, and is
+// safe for concurrent use. Callers must not modify the maps of a note.
+type NoteCache struct{ last atomic.Pointer[cachedNote] }
+
+type cachedNote struct {
+	users []string
+	note  Note
+}
+
+// Find is like FindNote. It keeps users.
+func (c *NoteCache) Find(users []string) Note {
+	last := c.last.Load()
+	if last == nil || !slices.Equal(last.users, users) {
+		last = &cachedNote{users, FindNote(users)}
+		c.last.Store(last)
+	}
+	return last.note
 }
 
 // Barrier lists the replicas that must acknowledge a write. It always includes those of the in-sync set.
