@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -72,14 +74,23 @@ func Services(ctx context.Context, r Reader, spec *fleet.SpecRecord) ([]fleet.Se
 	if spec == nil {
 		return all, nil
 	}
-	for _, g := range spec.Spec.Groups {
-		entries, err := r.Services(ctx, g.Service)
-		if err != nil {
-			return nil, fmt.Errorf("reading service %q of group %q: %w", g.Service, g.Name, err)
-		}
-		all = append(all, entries...)
+	// A further connection pays off only with many groups, and the client keeps four.
+	const groupsPerConnection, connections = 8, 4
+	entries := make([][]fleet.ServiceEntry, len(spec.Spec.Groups))
+	reads, ctx := errgroup.WithContext(ctx)
+	reads.SetLimit(min(1+len(entries)/groupsPerConnection, connections))
+	for i, g := range spec.Spec.Groups {
+		reads.Go(func() (err error) {
+			if entries[i], err = r.Services(ctx, g.Service); err != nil {
+				return fmt.Errorf("reading service %q of group %q: %w", g.Service, g.Name, err)
+			}
+			return nil
+		})
 	}
-	return all, nil
+	if err := reads.Wait(); err != nil {
+		return nil, err
+	}
+	return append(all, slices.Concat(entries...)...), nil
 }
 
 // StateOf builds a State from the entries under the fleet's prefix, without I/O. An unreadable

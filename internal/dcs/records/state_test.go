@@ -3,6 +3,7 @@ package records
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -107,6 +108,36 @@ func TestLoadWorld(t *testing.T) {
 	f.err = consul.ErrUnavailable
 	if _, err = LoadState(context.Background(), f, "shop", now, true); !errors.Is(err, consul.ErrUnavailable) {
 		t.Errorf("error %v, want %v", err, consul.ErrUnavailable)
+	}
+}
+
+// pairedReader answers a request for a service only together with another.
+type pairedReader struct {
+	fakeReader
+	meet chan struct{}
+}
+
+func (r *pairedReader) Services(ctx context.Context, name string) ([]fleet.ServiceEntry, error) {
+	select {
+	case r.meet <- struct{}{}:
+	case <-r.meet:
+	case <-ctx.Done():
+	}
+	return []fleet.ServiceEntry{{Service: name}}, ctx.Err()
+}
+
+func TestServicesOfManyGroupsAreReadConcurrently(t *testing.T) {
+	var spec fleet.SpecRecord
+	var want []fleet.ServiceEntry
+	for i := range 30 {
+		spec.Spec.Groups = append(spec.Spec.Groups, fleet.GroupSpec{Service: fmt.Sprint("s", i)})
+		want = append(want, fleet.ServiceEntry{Service: fmt.Sprint("s", i)})
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	got, err := Services(ctx, &pairedReader{meet: make(chan struct{})}, &spec)
+	if diff := cmp.Diff(want, got); err != nil || diff != "" {
+		t.Errorf("%v%s", err, diff)
 	}
 }
 
