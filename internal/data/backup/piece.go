@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -138,7 +139,11 @@ func wrongSize(name string, has, want int64) error {
 // caller must discard use's output.
 func (r *Repo) unpack(name string, p Piece, from io.Reader, use func(io.Reader) error) error {
 	sum := newChecksumWriter()
-	recorder := &errorRecorder{Reader: io.TeeReader(from, sum)}
+	// The checksum can take as long as all the rest, so it is computed alongside.
+	stored, toSum := io.Pipe()
+	var summing sync.WaitGroup
+	summing.Go(func() { _, _ = io.CopyBuffer(sum, stored, make([]byte, 128<<10)) }) // neither end fails
+	recorder := &errorRecorder{Reader: io.TeeReader(from, toSum)}
 	err := func() error {
 		opened, err := r.key.DecryptingReader(recorder)
 		if err != nil {
@@ -151,7 +156,9 @@ func (r *Repo) unpack(name string, p Piece, from io.Reader, use func(io.Reader) 
 		defer plain.Close()
 		return use(io.LimitReader(plain, p.Plain))
 	}()
-	_, _ = io.Copy(io.Discard, recorder) // way records the error
+	_, _ = io.Copy(io.Discard, recorder) // it records the error
+	_ = toSum.Close()
+	summing.Wait()
 	if recorder.err != nil {
 		return fmt.Errorf("reading %s: %w", name, recorder.err)
 	}
