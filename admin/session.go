@@ -26,6 +26,7 @@ type Session struct {
 	access     access
 	authorized bool
 	audit      auditEntry
+	steps      *stepUI
 }
 
 // Begin starts a run of the command, which is named as it is typed after "redfleet".
@@ -35,8 +36,11 @@ func (c *Client) Begin(command string, ui UI) *Session {
 	return s
 }
 
-// End converts the command's error to an *Error.
+// End ends the command's last step, and converts its error to an *Error.
 func (s *Session) End(err *error) {
+	if s.steps != nil {
+		s.steps.end()
+	}
 	if *err != nil {
 		*err = Explain(*err, s.Command, s.Fleet)
 	}

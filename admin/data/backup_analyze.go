@@ -70,7 +70,7 @@ func AnalyzeBackup(ctx context.Context, c *admin.Client, r BackupAnalyzeRequest,
 	if err != nil {
 		return nil, err
 	}
-	progress := throttledProgress(s)
+	progress := stepProgress(s)
 	reader := func(m *backup.Manifest) tallyReader {
 		if m == nil {
 			return nil
@@ -96,7 +96,7 @@ func analyzeFile(ctx context.Context, s *admin.Session, r BackupAnalyzeRequest) 
 	case r.Since != "" && !pathExists(r.Since):
 		return nil, admin.Usagef("--since %q is not a file; an RDB file can be compared only with an earlier RDB file", r.Since)
 	}
-	progress := throttledProgress(s)
+	progress := stepProgress(s)
 	reader := func(path string) tallyReader {
 		if path == "" {
 			return nil

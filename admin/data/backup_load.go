@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/redfleet/redfleet/admin"
@@ -19,7 +18,7 @@ import (
 
 // tempServerOptions selects the given engine binaries for a temporary server, or all installed engines if none is given.
 func tempServerOptions(ctx context.Context, s *admin.Session, given admin.Engines) (restore.Options, error) {
-	o := restore.Options{Host: s.EnginePaths, Progress: throttledProgress(s)}
+	o := restore.Options{Host: s.EnginePaths, Progress: stepProgress(s)}
 	for name, path := range map[string]string{fleet.EngineRedis: given.RedisServer, fleet.EngineValkey: given.ValkeyServer} {
 		if path == "" {
 			continue
@@ -33,20 +32,14 @@ func tempServerOptions(ctx context.Context, s *admin.Session, given admin.Engine
 	return o, nil
 }
 
-// throttledProgress returns a callback that reports progress every few seconds.
-func throttledProgress(s *admin.Session) func(what string, share float64) {
-	var mu sync.Mutex
-	shown := time.Now()
+// stepProgress returns a callback for the current step and the fraction of it that is done, if that is known.
+func stepProgress(s *admin.Session) func(what string, share float64) {
+	step := s.Steps()
 	return func(what string, share float64) {
-		mu.Lock()
-		defer mu.Unlock()
-		if time.Since(shown) < 3*time.Second {
-			return
-		}
-		if shown = time.Now(); share > 0 {
+		if share > 0 {
 			what += fmt.Sprintf(": %.0f%%", 100*share)
 		}
-		s.UI.Progress(what)
+		step(what)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/internal/data/importer"
+	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/text"
 )
@@ -103,13 +104,14 @@ func Import(ctx context.Context, c *admin.Client, r ImportRequest, ui admin.UI) 
 
 func importKeys(ctx context.Context, s *admin.Session, r ImportRequest, g admin.LiveGroup, from importer.From) (importer.Result, error) {
 	group, begun := g.Spec.Name, false
-	o := importer.Options{From: from, To: g.Servers, Overwrite: r.Overwrite != "", Progress: s.UI.Progress,
+	step := s.Steps()
+	o := importer.Options{From: from, To: g.Servers, Overwrite: r.Overwrite != "", Progress: s.UI.Progress, Step: step,
 		Begun: func(ctx context.Context) error {
 			err := s.RecordEvent(ctx, group, "import started", "from "+from.String())
 			begun = err == nil
 			return err
 		}}
-	defer collectLessOften()()
+	defer keycopy.CollectLessOften()()
 	o.DownAfter = downAfter(g.Spec)
 	if r.CutOver {
 		o.CutOver = &r.How

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"runtime"
 	"strings"
 	"time"
 
@@ -94,6 +93,7 @@ func runRestore(ctx context.Context, s *admin.Session, request RestoreRequest) (
 	if err != nil {
 		return nil, err
 	}
+	o.Progress("reading the source", 0)
 	source, err := r.source(ctx)
 	if err != nil {
 		return nil, nothingChanged(err)
@@ -106,7 +106,7 @@ func runRestore(ctx context.Context, s *admin.Session, request RestoreRequest) (
 	if err != nil {
 		return nil, err
 	}
-	defer collectLessOften()()
+	defer keycopy.CollectLessOften()()
 	o.Modules, o.Config = g.Spec.Modules, g.Spec.Config
 	o.DownAfter = downAfter(g.Spec)
 	if r.Match != nil {
@@ -275,13 +275,6 @@ func downAfter(g fleet.GroupSpec) time.Duration {
 		return cmp.Or(g.Monitor().LostAfter, min(g.Sentinel.DownAfter, fleet.Duration(fleet.MaxBusy))).Std()
 	}
 	return cmp.Or(g.Cluster.NodeTimeout, g.Sentinel.DownAfter).Std()
-}
-
-// collectLessOften counts untouched memory as live until release is called. A copy allocates quickly but keeps little,
-// so garbage collection would take much of its time. Unlike a higher GOGC, this does not multiply large values.
-func collectLessOften() (release func()) {
-	ballast := make([]byte, 16<<20)
-	return func() { runtime.KeepAlive(ballast) }
 }
 
 func nothingChanged(err error) error {

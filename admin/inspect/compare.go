@@ -20,7 +20,6 @@ const (
 	// maxMasterChanges is how often a comparison starts a shard again. masterWait is how long it waits for a master.
 	maxMasterChanges = 5
 	masterWait       = time.Minute
-	compareProgress  = 2 * time.Second
 )
 
 // CompareRequest is the request of [Compare].
@@ -72,6 +71,7 @@ func Compare(ctx context.Context, c *admin.Client, r CompareRequest, ui admin.UI
 	if err != nil {
 		return nil, err
 	}
+	defer keycopy.CollectLessOften()()
 	run := &comparing{s: s, g: g, began: time.Now(), Comparison: Comparison{Fleet: s.Fleet, Group: r.Group}}
 	if err := run.compareShards(ctx, r.Rate); err != nil {
 		return nil, fmt.Errorf("cannot compare group %s: %w; see: redfleet status %[1]s", r.Group, err)
@@ -110,9 +110,9 @@ func (c *Comparison) verdict() error {
 // comparing is one run of Compare.
 type comparing struct {
 	Comparison
-	s            *admin.Session
-	g            admin.LiveGroup
-	began, shown time.Time
+	s     *admin.Session
+	g     admin.LiveGroup
+	began time.Time
 	// seen has the servers of the shards that are done, and spent is the time that their last attempts took.
 	seen  []fleet.Addr
 	spent time.Duration
@@ -129,7 +129,7 @@ func (c *comparing) compareShards(ctx context.Context, rate int) error {
 			return err
 		}
 		if first == nil {
-			first, c.total, c.shown = found, c.countKeys(ctx, found), time.Now()
+			first, c.total = found, c.countKeys(ctx, found)
 		}
 		c.SlotsMoved = c.SlotsMoved || !slices.EqualFunc(first, found, func(was, is shards.Shard) bool {
 			return slices.Equal(was.Slots, is.Slots) && len(is.Moving) == 0
@@ -217,12 +217,11 @@ func (c *comparing) countKeys(ctx context.Context, found []shards.Shard) int64 {
 }
 
 func (c *comparing) compareShard(ctx context.Context, sh shards.Shard, rate int) error {
-	keys, began := c.Keys, time.Now()
+	keys, began, step := c.Keys, time.Now(), c.s.Steps()
+	step("comparing")
 	options := keycopy.ReplicaOptions{Rate: rate, Standby: c.g.Records.Site(c.Group).Dormant(), Progress: func(n int64) {
-		if keys = c.Keys + n; time.Since(c.shown) >= compareProgress {
-			c.shown = time.Now()
-			c.s.Progressf("compared %s", keycopy.Pace(keys, max(c.total, keys), c.spent+time.Since(began)))
-		}
+		keys = c.Keys + n
+		step("compared " + keycopy.Pace(keys, max(c.total, keys), c.spent+time.Since(began)))
 	}}
 	diffs, err := keycopy.CompareReplicas(ctx, keycopy.ShardOf(c.g.Servers, sh), options)
 	if err != nil {

@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
-	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/shards"
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/text"
@@ -149,6 +147,7 @@ func (a *attempt) run(ctx context.Context) error {
 	stop := a.keepConnected(ctx)
 	err := a.begin(ctx)
 	if err == nil {
+		a.Step("removing the group's keys")
 		err = a.effects.Do(ctx, LabelClear, func(ctx context.Context) error { return a.to.Clear(ctx, a.mark) })
 	}
 	resumeRewrites := func() {}
@@ -189,11 +188,16 @@ func (a *attempt) retryRefused(ctx context.Context, do func() error) error {
 
 // begin runs the checks that take time. If it succeeds, the group may be emptied.
 func (a *attempt) begin(ctx context.Context) error {
+	a.Step("checking the source and the group")
 	if err := a.mayClear(ctx); err != nil {
 		return err
 	}
 	a.to.SetChosenLimit(a.To.ChosenLimit)
-	streams, err := keycopy.CheckLive(ctx, a.from, a.to)
+	all, _ := a.from.Count(ctx) // the check reports any error
+	began := time.Now()
+	streams, err := keycopy.CheckLive(ctx, a.from, a.to, func(keys int64) {
+		a.Step("checked " + keycopy.Pace(keys, all.Keys, time.Since(began)))
+	})
 	if err == nil {
 		err = a.to.RaiseLimit(ctx)
 	}
@@ -260,12 +264,6 @@ func (a *attempt) leftBehind(ctx context.Context) (warnings []string) {
 	return slices.Compact(warnings)
 }
 
-// Intervals between progress messages during and after the initial copy.
-const (
-	progressInterval       = 2 * time.Second
-	followProgressInterval = time.Minute
-)
-
 func (a *attempt) copyAll(ctx context.Context) error {
 	all, err := a.count(ctx)
 	if err != nil {
@@ -273,16 +271,12 @@ func (a *attempt) copyAll(ctx context.Context) error {
 	}
 	a.Progress(fmt.Sprintf("copying %s from %s", text.Count(int(all.Keys), "key"), a.From))
 	began := time.Now()
-	notifiedAt := began
 	copyKeys := keycopy.CopyMissing
 	if a.Overwrite {
 		copyKeys = keycopy.Copy
 	}
 	done, err := copyKeys(ctx, a.from, a.to, func(done keycopy.Done) {
-		if time.Since(notifiedAt) >= progressInterval {
-			notifiedAt = time.Now()
-			a.Progress("copied " + keycopy.Pace(done.Keys, all.Keys, time.Since(began)))
-		}
+		a.Step("copied " + keycopy.Pace(done.Keys, all.Keys, time.Since(began)))
 	})
 	if err != nil || len(done.Kept) == 0 {
 		return err
@@ -316,99 +310,4 @@ func (a *attempt) count(ctx context.Context) (keycopy.Count, error) {
 		a.databases[db] = true
 	}
 	return c, err
-}
-
-// copyChanged recopies the changed keys in every database, since invalidations do not name one. If
-// streams is true, it also copies all streams, because consumer group changes are not tracked.
-func (a *attempt) copyChanged(ctx context.Context, streams bool) (changed int, _ error) {
-	names := make([][]string, len(a.sources))
-	for i, s := range a.sources {
-		if err := s.sync(ctx); err != nil {
-			return 0, err
-		}
-		names[i] = s.takeChanged()
-		changed += len(names[i])
-	}
-	if _, err := a.count(ctx); err != nil {
-		return 0, err
-	}
-	var keys []keycopy.Key
-	for i, s := range a.sources {
-		for db := range a.databases {
-			for some := range slices.Chunk(names[i], 1000) {
-				if err := a.noteStreams(ctx, s, db, some); err != nil {
-					return 0, err
-				}
-			}
-			for _, name := range names[i] {
-				keys = append(keys, keycopy.Key{DB: db, Name: name})
-			}
-		}
-	}
-	if streams {
-		keys = slices.AppendSeq(keys, maps.Keys(a.streams))
-	}
-	done, err := keycopy.CopyKeys(ctx, a.from, a.to, keys)
-	a.result.Again += done.Keys
-	return changed, err
-}
-
-// noteStreams records which of names are streams on s.
-func (a *attempt) noteStreams(ctx context.Context, s *source, db int, names []string) error {
-	for _, name := range names {
-		delete(a.streams, keycopy.Key{DB: db, Name: name})
-	}
-	streams, err := s.server.Streams(ctx, db, names)
-	for _, name := range streams {
-		a.streams[keycopy.Key{DB: db, Name: name}] = true
-	}
-	return err
-}
-
-// roundInterval is the time between two rounds.
-const roundInterval = 100 * time.Millisecond
-
-// follow keeps the group in sync until a requested cut-over completes.
-func (a *attempt) follow(ctx context.Context) error {
-	a.inbox.inSync.Store(true)
-	var notifiedAt time.Time
-	for {
-		began := time.Now()
-		changed, err := a.copyChanged(ctx, false)
-		if err == nil {
-			err = a.checkUnchanged(ctx)
-		}
-		if err != nil {
-			return err
-		}
-		if time.Since(notifiedAt) >= followProgressInterval {
-			notifiedAt = time.Now()
-			a.Progress(fmt.Sprintf("in sync: copied %s in %s; waiting for the cutover",
-				text.Count(changed, "changed key"), time.Since(began).Round(time.Millisecond)))
-		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-a.inbox.ended:
-			return fmt.Errorf("%w: the connection to %s was closed", redis.ErrUnreachable, a.targets[0].Master)
-		case asked := <-a.inbox.requests:
-			err := a.cutOver(ctx, asked.CutOver)
-			a.inbox.reply(ctx, asked, a.result, describe(err))
-			if !errors.Is(err, errRefused) {
-				return err
-			}
-			a.Progress(err.Error())
-		case <-time.After(roundInterval):
-		}
-	}
-}
-
-// checkUnchanged fails if tracking may have missed changes on any source master.
-func (a *attempt) checkUnchanged(ctx context.Context) error {
-	for _, s := range a.sources {
-		if err := s.checkUnchanged(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
 }

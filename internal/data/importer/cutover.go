@@ -29,6 +29,7 @@ const (
 // cutOver completes the import. If it is interrupted, either the source still accepts writes or the
 // group has them all.
 func (a *attempt) cutOver(ctx context.Context, how CutOver) (err error) {
+	a.Step("copying the last changes, and waiting for the replicas")
 	// Ask first: the cutover of a group of the fleet closes all connections to it.
 	leftBehind := a.leftBehind(ctx)
 	switch err = a.catchUp(ctx, how.Pause/4); {
@@ -225,6 +226,7 @@ func (a *attempt) compareUntracked(ctx context.Context) error {
 		return nil
 	}
 	a.Progress("comparing all keys, because the source does not allow CLIENT TRACKING")
+	a.Step("comparing")
 	diff, err := keycopy.Compare(ctx, a.from, a.to)
 	if err == nil && diff.Differing() > 0 {
 		return fmt.Errorf("%w (%s)", errUntrackedWrites, diff)

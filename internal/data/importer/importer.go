@@ -49,7 +49,9 @@ type Options struct {
 	Begun func(context.Context) error
 	// Progress receives progress messages.
 	Progress func(string)
-	Hook     effect.Hook
+	// Step, if set, receives the state of the current step, often and from several goroutines. Progress ends a step.
+	Step func(string)
+	Hook effect.Hook
 }
 
 // CutOver specifies how the source is taken out of service.
@@ -94,6 +96,9 @@ const (
 // Run imports the source and returns after the cut-over. On error, the source is unchanged and the
 // group may hold some of the keys.
 func Run(ctx context.Context, o Options) (Result, error) {
+	if o.Step == nil {
+		o.Step = func(string) {}
+	}
 	i := &importer{Options: o, id: rand.Text(), effects: effect.New(o.Hook), result: Result{From: o.From.String(), Fenced: []string{}, Warnings: []string{}}}
 	i.mark = fmt.Sprintf(markPrefix+"%s, started at %s", o.From, time.Now().UTC().Format(time.RFC3339Nano))
 	for wellAt, reported := time.Now(), ""; ; {

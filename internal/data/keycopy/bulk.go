@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -88,8 +89,8 @@ type bulkConn struct {
 	used time.Time
 	// texts has room for the next short strings of replies, which saves an allocation for each.
 	texts strings.Builder
-	// maxString is that of the link.
-	maxString int64
+	// allowance is what is left of the link's maxReply in this round trip.
+	allowance int64
 }
 
 // recheckAfter is less than the shortest idle timeout that a server can have.
@@ -152,7 +153,7 @@ func (l *link) acquire(ctx context.Context, db int) (*bulkConn, error) {
 	if l.noTouch {
 		login.add("CLIENT", "NO-TOUCH", "ON")
 	}
-	c := &bulkConn{Conn: conn, in: bufio.NewReaderSize(conn, 64<<10), maxString: l.maxString}
+	c := &bulkConn{Conn: conn, in: bufio.NewReaderSize(conn, 64<<10)}
 	replies, err := l.roundTrip(ctx, c, login, pipelineTimeout)
 	for i := 0; err == nil && i < required; i++ {
 		if err = replies[i].err(); err != nil {
@@ -179,6 +180,7 @@ func (l *link) roundTrip(ctx context.Context, c *bulkConn, r request, timeout ti
 	_, err := c.Write(r.bytes)
 	_ = c.SetDeadline(time.Now().Add(timeout))
 	replies := make([]reply, r.commands)
+	c.allowance = cmp.Or(l.maxReply, math.MaxInt64/2)
 	for i := 0; err == nil && i < len(replies); i++ {
 		if r.read != nil {
 			err = r.read(c, i, &replies[i])
@@ -232,11 +234,12 @@ func (c *bulkConn) read(r *reply) error {
 	switch r.kind {
 	case '+', '-', ':':
 	case '$':
-		if c.maxString > 0 && r.number > c.maxString {
+		if r.number > c.allowance {
 			_, err = c.in.Discard(int(r.number) + len("\r\n"))
 			r.number = -1
 			break
 		}
+		c.allowance -= r.number
 		r.text, err = c.readString(r.number)
 	case '*':
 		r.items = make([]reply, 0, min(max(r.number, 0), 2*batchKeys))

@@ -129,28 +129,39 @@ func (sh *shard) writeRequest(l loaded, keep bool) (r request, commands []writte
 		size += len(name) + len(l.values[i].payload) + commandBytes
 	}
 	r.bytes = make([]byte, 0, size)
-	set, restore := "MSET", []string{"", "", "", "ABSTTL", "REPLACE"}
+	mset, restore := "MSET", []string{"", "", "", "ABSTTL", "REPLACE"}
 	if keep {
-		set, restore = "MSETNX", restore[:4]
+		mset, restore = "MSETNX", restore[:4]
 	}
-	pairs, paired := make([]string, 0, 2*len(l.names)), make([]int, 0, len(l.names))
+	var set, pairs []string
+	var paired []int
+	commands = make([]written, 0, len(l.names))
 	for i, name := range l.names {
 		switch v := l.values[i]; {
 		case v.missing() && keep:
 		case v.missing():
 			commands = append(commands, written{"UNLINK", i})
 			r.add("UNLINK", name)
-		case v.plain && v.expires == 0:
+		case l.fitsMSET(i):
 			pairs, paired = append(pairs, name, v.payload), append(paired, i)
+		case v.plain:
+			if set = append(set[:0], name, v.payload); v.expires != 0 {
+				set = append(set, "PXAT", strconv.FormatInt(v.expires, 10))
+			}
+			if keep {
+				set = append(set, "NX")
+			}
+			commands = append(commands, written{"SET", i})
+			r.add("SET", set...)
 		default:
 			commands = append(commands, written{"RESTORE", i})
-			restore[0], restore[1], restore[2] = name, strconv.FormatInt(v.expires, 10), sh.convert(l.from, v.dumped().payload)
+			restore[0], restore[1], restore[2] = name, strconv.FormatInt(v.expires, 10), sh.convert(l.from, v.payload)
 			r.add("RESTORE", restore...)
 		}
 	}
 	for some := range slices.Chunk(pairs, 2*sh.keysPerCommand()) {
-		commands, paired = append(commands, written{set, paired[0]}), paired[len(some)/2:]
-		r.add(set, some...)
+		commands, paired = append(commands, written{mset, paired[0]}), paired[len(some)/2:]
+		r.add(mset, some...)
 	}
 	return r, commands
 }
@@ -174,14 +185,10 @@ func (sh *shard) write(ctx context.Context, l loaded, t *transfer) error {
 	incomplete := false
 	for i, c := range commands {
 		switch err, key := replies[i].err(), (Key{l.db, l.names[c.key]}); {
+		case replies[i].kind == '$', err != nil && strings.HasPrefix(err.Error(), "BUSYKEY"): // SET NX replies with null
+			t.noteKept(key)
 		case err == nil: // MSETNX sets no key if one exists
 			incomplete = incomplete || c.command == "MSETNX" && replies[i].number == 0
-		case strings.HasPrefix(err.Error(), "BUSYKEY"):
-			t.mu.Lock()
-			if t.done.Existing++; len(t.done.Kept) < maxNamed {
-				t.done.Kept = append(t.done.Kept, Key{key.DB, strings.Clone(key.Name)})
-			}
-			t.mu.Unlock()
 		case refusedAsNewer(err) && !sh.converts[l.from]:
 			return newerFormatError(l.from, sh)
 		case refusedAsUnreadable(err):
@@ -196,11 +203,25 @@ func (sh *shard) write(ctx context.Context, l loaded, t *transfer) error {
 	}
 	singly := loaded{batch: batch{from: l.from, db: l.db}}
 	for i, v := range l.values {
-		if v.plain && v.expires == 0 {
+		if l.fitsMSET(i) {
 			singly.add(l.names[i], v.dumped())
 		}
 	}
 	return sh.write(ctx, singly, t)
+}
+
+func (t *transfer) noteKept(k Key) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.done.Existing++; len(t.done.Kept) < maxNamed {
+		t.done.Kept = append(t.done.Kept, Key{k.DB, strings.Clone(k.Name)})
+	}
+}
+
+// fitsMSET reports whether key i can be written together with others.
+func (l loaded) fitsMSET(i int) bool {
+	v := l.values[i]
+	return v.plain && v.expires == 0 && len(l.names[i])+len(v.payload) <= maxShortString
 }
 
 // commandBytes is more than the overhead of a RESTORE.

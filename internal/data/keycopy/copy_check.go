@@ -17,7 +17,7 @@ func Check(ctx context.Context, from, to *Side) error {
 	switch {
 	case err != nil:
 	case !slices.Equal(from.Engines(), to.Engines()), !to.hasModulesOf(from): // engines with the same format can differ in their types
-		_, err = checkTypes(ctx, from, to, sizes)
+		_, err = checkTypes(ctx, from, to, sizes, func(int64) {})
 	case sizes != nil:
 		err = runBatches(ctx, from.walkAll, sizes.measure)
 	}
@@ -26,8 +26,12 @@ func Check(ctx context.Context, from, to *Side) error {
 
 // CheckLive is Check for a source that redfleet did not start, which can run any engine and any modules. It also checks
 // the type of each key and the target's memory. If the target rejects the source's format but reads each type in use,
-// later copies between these sides convert the payloads. It returns the keys that were streams.
-func CheckLive(ctx context.Context, from, to *Side) (streams []Key, err error) {
+// later copies between these sides convert the payloads. It returns the keys that were streams. progress may be called
+// concurrently.
+func CheckLive(ctx context.Context, from, to *Side, progress func(keys int64)) (streams []Key, err error) {
+	for _, sh := range from.shards {
+		sh.mayHaveExpiries.Store(true) // the proxy of a managed service can make up its counts
+	}
 	if err := from.each(ctx, func(ctx context.Context, sh *shard) error { return sh.countsKeys(ctx) }); err != nil {
 		return nil, err
 	}
@@ -35,7 +39,7 @@ func CheckLive(ctx context.Context, from, to *Side) (streams []Key, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if streams, err = checkTypes(ctx, from, to, sizes); err != nil {
+	if streams, err = checkTypes(ctx, from, to, sizes, progress); err != nil {
 		return nil, err
 	}
 	return streams, checkMemory(ctx, from, to)

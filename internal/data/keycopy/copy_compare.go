@@ -56,12 +56,12 @@ func (t *tally) gather(ctx context.Context, side, other *Side, in Subset,
 	})
 }
 
-// readFrom reads the batch's keys from other. All are missing if other lacks the database.
-func (b batch) readFrom(ctx context.Context, other *shard) ([]value, error) {
-	if other.lacksDatabase(ctx, b.db) {
-		return make([]value, len(b.names)), nil
+// readFrom reads the same keys from other, in the same form where it can. All are missing if other lacks the database.
+func (l loaded) readFrom(ctx context.Context, other *shard) ([]value, error) {
+	if other.lacksDatabase(ctx, l.db) {
+		return make([]value, len(l.names)), nil
 	}
-	return batch{other, b.db, b.names}.read(ctx)
+	return batch{other, l.db, l.names}.readPlain(ctx, func(i int) bool { return l.values[i].plain })
 }
 
 // exist reports for each key whether the server has it.
@@ -114,40 +114,39 @@ type contentReader func(ctx context.Context, db int, keys []mismatch) ([]content
 
 // compareWith compares the keys with those of other. contents reads the values of l.
 func (l loaded) compareWith(ctx context.Context, other *shard, contents contentReader) (d Diff, err error) {
-	b, err := l.withoutEqualStrings(ctx, other)
-	d.Equal = int64(len(l.names) - len(b.names))
-	if err != nil || len(b.names) == 0 {
-		return d, err
-	}
-	there, err := b.readFrom(ctx, other)
+	there, err := l.readFrom(ctx, other)
 	if err != nil {
 		return d, err
 	}
 	now := time.Now()
 	var doubtful []mismatch
-	for i, name := range b.names {
-		k, v, w := Key{b.db, name}, b.values[i], there[i]
+	for i, name := range l.names {
+		k, v, w := Key{l.db, name}, l.values[i], there[i]
 		switch {
-		case v.payload == "" && (w.payload == "" || w.expiresSoon(now)), w.payload == "" && v.expiresSoon(now):
-		case w.payload == "" && v.hasFieldExpiry():
+		case v.missing() && (w.missing() || w.expiresSoon(now)), w.missing() && v.expiresSoon(now):
+		case w.missing() && v.hasFieldExpiry():
 			doubtful = append(doubtful, mismatch{name, true, v.expires, Missing, false})
-		case v.payload == "" && w.hasFieldExpiry():
+		case v.missing() && w.hasFieldExpiry():
 			doubtful = append(doubtful, mismatch{name, true, w.expires, Extra, false})
-		case w.payload == "":
+		case w.missing():
 			d.note(k, Missing)
-		case v.payload == "":
+		case v.missing():
 			d.note(k, Extra)
-		case !b.from.sameExpiry(other, v.expires, w.expires):
+		case !l.from.sameExpiry(other, v.expires, w.expires):
 			d.note(k, OtherExpiry)
 		default:
-			if equal, differ := comparePayloads(v, w); equal {
+			switch equal, differ := comparePayloads(v, w); {
+			case equal:
 				d.note(k, "")
-			} else if !v.expiresSoon(now) {
+			case v.expiresSoon(now):
+			case v.plain && w.plain:
+				d.note(k, OtherValue)
+			default:
 				doubtful = append(doubtful, mismatch{name, v.hasFieldExpiry() || w.hasFieldExpiry(), v.expires, OtherValue, differ})
 			}
 		}
 	}
-	resolved, err := b.resolve(ctx, other, contents, doubtful)
+	resolved, err := l.resolve(ctx, other, contents, doubtful)
 	d.Add(resolved)
 	return d, err
 }

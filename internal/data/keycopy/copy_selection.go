@@ -147,12 +147,9 @@ func (s *surveyor) lookUp(ctx context.Context, l loaded, measure func(loaded) (i
 	return nil
 }
 
-func (b batch) totalSize(ctx context.Context) (total int64, _ error) {
+func (b batch) totalSize(ctx context.Context) (int64, error) {
 	sizes, err := b.sizes(ctx)
-	for _, size := range sizes {
-		total += size
-	}
-	return total, err
+	return sum(sizes), err
 }
 
 // CheckMemory fails if the copy would make a master evict keys or reject writes, or if Check has seen a value that is

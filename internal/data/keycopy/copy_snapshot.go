@@ -34,7 +34,7 @@ type Snapshot struct {
 // batch and those that exclude selects are written to rest, as another RDB file. The result has all other keys.
 func SplitSnapshot(ctx context.Context, file io.ReaderAt, exclude func(name string) bool, rest io.Writer) (*Snapshot, error) {
 	s := &Snapshot{file: file, count: Count{Databases: map[int]int64{}}}
-	s.excluded = func(r *rdb.Record) bool { return r.Size > batchBytes || isOwnKey(r.Name) || exclude(r.Name) }
+	s.excluded = func(r *rdb.Record) bool { return r.Size > batchBytes || IsOwnKey(r.Name) || exclude(r.Name) }
 	return s, s.scan(ctx, func(r *rdb.Record) error {
 		if s.version == 0 { // the first record is the signature
 			head, err := rdb.Head([]byte(r.Raw + "\xff"))
@@ -78,7 +78,7 @@ func (s *Side) Attach(ctx context.Context, snapshot *Snapshot) error {
 }
 
 // walkSnapshot calls take with batches of the snapshot's unexpired keys, and their sizes on a server. The payloads
-// have no checksums yet. Short strings and their names share the scanner's memory, so skipped records count as size too.
+// have no checksums yet. Plain strings and their names share the scanner's memory, so skipped records count as size too.
 // expired, if not nil, receives the selected keys that have expired.
 func (s *Side) walkSnapshot(ctx context.Context, expired *KeyList, take func(l loaded, size int64) error) error {
 	if s.snapshot == nil {
@@ -105,13 +105,13 @@ func (s *Side) walkSnapshot(ctx context.Context, expired *KeyList, take func(l l
 			l, now = loaded{batch{s.shards[0], 0, make([]string, 0, batchKeys)}, make([]value, 0, batchKeys)}, time.Now().UnixMilli()
 		}
 		if r.Expires == 0 || r.Expires >= now {
-			text, short := rdb.ShortString(r.Type, r.Value, maxShortString-len(r.Name))
+			text, plain := plainString(r.Type, r.Value)
 			name := r.Name
 			l.db = r.DB
-			if !short {
+			if !plain {
 				name, text = strings.Clone(name), string([]byte{r.Type})+r.Value+end
 			}
-			l.add(name, value{text, r.Expires, short})
+			l.add(name, value{text, r.Expires, plain})
 		} else if expired != nil {
 			expired.Add(r.DB, r.Name)
 		}
@@ -191,7 +191,7 @@ func (s *Side) checkSnapshotVersion(ctx context.Context, to *Side) error {
 // The most that a server spends on keeping a key and an expiry, besides the name and value.
 const keyOverhead, expiryOverhead = 128, 56
 
-// measure loads each value but the short strings into the temporary server, and estimates the memory of all of them.
+// measure loads each value but the plain strings into the temporary server, and estimates the memory of all of them.
 func (s *Snapshot) measure(ctx context.Context, l loaded, longest int64) (need int64, _ error) {
 	var r request
 	var bytes int64

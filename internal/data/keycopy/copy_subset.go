@@ -36,8 +36,13 @@ func (in Subset) Within(ctx context.Context, whole, part *Side) (Diff, error) {
 	var t tally
 	changed := func(ctx context.Context, l loaded, sh *shard) error {
 		// The values of whole can be of any size, so they decide how many are read at once.
-		return batch{sh, l.db, l.names}.eachPart(ctx, func(b batch, _ []int64) error {
-			some := loaded{batch{l.from, l.db, b.names}, l.values[:len(b.names)]}
+		return batch{sh, l.db, l.names}.eachPart(ctx, func(b batch, sizes []int64) error {
+			some := loaded{batch: batch{from: l.from, db: l.db}}
+			for i, name := range b.names {
+				if sizes[i] > 0 { // whole cannot lose a key that it lacks
+					some.add(name, l.values[i])
+				}
+			}
 			l.values = l.values[len(b.names):]
 			d, err := some.compareWith(ctx, sh, part.snapshot.contents(some))
 			d.Missing, d.Keys = 0, slices.DeleteFunc(d.Keys, func(difference Difference) bool { return difference.How == Missing })
@@ -46,12 +51,23 @@ func (in Subset) Within(ctx context.Context, whole, part *Side) (Diff, error) {
 		})
 	}
 	err := part.compareSnapshot(ctx, whole, changed)
-	if err == nil {
+	if err == nil && !whole.hasOnly(ctx, t.all.Equal+t.all.Other+t.all.Uncompared) {
 		err = part.withoutSnapshot(ctx, in, func(rest Subset) error { return t.gather(ctx, whole, part, rest, batch.compare) })
 	}
 	d := t.result()
 	d.Other, d.Uncompared = d.Other+d.Uncompared, 0
 	return d, err
+}
+
+// hasOnly reports whether the side has exactly this number of keys, and has not been written to since Open.
+func (s *Side) hasOnly(ctx context.Context, keys int64) bool {
+	for _, sh := range s.shards {
+		if !sh.unwritten(ctx) {
+			return false
+		}
+		keys -= sh.began.count().Keys
+	}
+	return keys == 0
 }
 
 // Compare is like the function Compare, but only the selected keys of whole can count as extra. progress may be nil and

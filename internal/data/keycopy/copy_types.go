@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // encoding is the name that TYPE returns for a key, with the type byte of its payload.
@@ -49,12 +50,14 @@ type typeCheck struct {
 
 // checkTypes scans the source for keys that the target cannot read. It fetches the values of uncommon types, and all
 // values of a source whose payloads are converted. It measures each batch on the way, and returns the streams.
-func checkTypes(ctx context.Context, from, to *Side, sizes *sizeCheck) (streams []Key, _ error) {
+func checkTypes(ctx context.Context, from, to *Side, sizes *sizeCheck, progress func(keys int64)) (streams []Key, _ error) {
+	var keys atomic.Int64
 	c := typeCheck{to: to, tried: map[encoding]*rejection{}}
 	err := runBatches(ctx, from.walkAll, func(ctx context.Context, b batch) error {
 		if err := sizes.measure(ctx, b); err != nil {
 			return err
 		}
+		progress(keys.Add(int64(len(b.names))))
 		return c.checkBatch(ctx, b)
 	})
 	if err != nil {

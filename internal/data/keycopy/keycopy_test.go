@@ -219,7 +219,7 @@ func TestCheckRefuses(t *testing.T) {
 		if err := Check(t.Context(), from, to); err == nil || !strings.Contains(err.Error(), words) {
 			t.Errorf("%s: %v", line, err)
 		}
-		if _, err := CheckLive(t.Context(), from, to); err == nil || !strings.Contains(err.Error(), words) {
+		if _, err := CheckLive(t.Context(), from, to, func(int64) {}); err == nil || !strings.Contains(err.Error(), words) {
 			t.Errorf("%s, live: %v", line, err)
 		}
 	}
@@ -381,7 +381,7 @@ func TestPace(t *testing.T) {
 }
 
 func TestCut(t *testing.T) {
-	got := splitBySize(strings.Fields("a b c d e"), []int64{1, batchBytes - 1, 1, 10 * batchBytes, 1})
+	got := splitBySize(strings.Fields("a b c d e"), []int64{1, batchBytes - 1, 1, 10 * batchBytes, 1}, batchBytes)
 	if diff := cmp.Diff([][]string{{"a", "b"}, {"c"}, {"d"}, {"e"}}, got); diff != "" {
 		t.Error(diff)
 	}
@@ -414,7 +414,7 @@ func TestChangesIgnoreTheProbeOfANewGroup(t *testing.T) {
 			t.Errorf("%d changes after %s (%v)", n, after, err)
 		}
 	}
-	if _, err := CheckLive(t.Context(), source.side(t), to); err != nil {
+	if _, err := CheckLive(t.Context(), source.side(t), to, func(int64) {}); err != nil {
 		t.Fatal(err)
 	}
 	want("the checks", false)

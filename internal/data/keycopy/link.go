@@ -32,8 +32,8 @@ type link struct {
 	downAfter time.Duration
 	// noTouch keeps reads from counting as a use of the key, on engines that support it.
 	noTouch bool
-	// maxString, unless 0, is the length above which a string in the reply to a request is read as null.
-	maxString int64
+	// maxReply, unless 0, limits the strings in the replies to one request. Those that do not fit are read as null.
+	maxReply int64
 	// open ends when the link is closed.
 	open context.Context
 	end  context.CancelFunc

@@ -43,7 +43,7 @@ type ReplicaOptions struct {
 // order of sh.Replicas. It writes nothing. It returns ErrChanged if the master fails or is replaced. The failure of a
 // replica only sets the Err of its result.
 //
-// A first pass reads small keys from all servers without coordination, which shows most of them to be equal. Only the
+// A first pass reads all but the largest keys from all servers without coordination, which shows most of them to be equal. Only the
 // others take the slower steps of confirm.
 func CompareReplicas(ctx context.Context, sh Shard, o ReplicaOptions) ([]ReplicaDiff, error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -59,7 +59,7 @@ func CompareReplicas(ctx context.Context, sh Shard, o ReplicaOptions) ([]Replica
 		r := &replica{named: map[Key]bool{}}
 		r.shard, r.diff.Err = openLive(ctx, sh, server, 0)
 		if r.diff.Err == nil {
-			r.limited, r.diff.Err = openLive(ctx, sh, server, 2*maxScreened)
+			r.limited, r.diff.Err = openLive(ctx, sh, server, 2*batchBytes)
 		}
 		c.replicas = append(c.replicas, r)
 	}
@@ -67,9 +67,18 @@ func CompareReplicas(ctx context.Context, sh Shard, o ReplicaOptions) ([]Replica
 		return nil, err
 	}
 	g, walking := errgroup.WithContext(ctx)
-	g.Go(func() error { return c.walk(walking, nil) })
+	walked := make(chan struct{})
+	g.Go(func() error {
+		defer close(walked)
+		return c.walk(walking, nil)
+	})
 	for _, r := range c.working() {
-		g.Go(func() error { return c.walk(walking, r) })
+		g.Go(func() error {
+			if !c.mayHaveExtraKeys(walking, r, walked) {
+				return nil
+			}
+			return c.walk(walking, r)
+		})
 	}
 	if err := g.Wait(); err != nil {
 		return nil, err
@@ -89,8 +98,8 @@ func CompareReplicas(ctx context.Context, sh Shard, o ReplicaOptions) ([]Replica
 }
 
 // openLive connects to one server of sh, until ctx is done.
-func openLive(ctx context.Context, sh Shard, server Server, maxString int64) (*shard, error) {
-	side, err := Open(ctx, Shard{Master: server, Slots: sh.Slots, noTouch: true, maxString: maxString})
+func openLive(ctx context.Context, sh Shard, server Server, maxReply int64) (*shard, error) {
+	side, err := Open(ctx, Shard{Master: server, Slots: sh.Slots, noTouch: true, maxReply: maxReply})
 	if err != nil {
 		return nil, err
 	}
@@ -188,8 +197,10 @@ func (c *comparison) walk(ctx context.Context, extra *replica) error {
 	}
 	if err != nil && extra != nil {
 		return c.fail(ctx, extra, err)
+	} else if err != nil {
+		return err
 	}
-	return err
+	return w.pace(ctx, 1) // waits for the last reads too, since another shard or comparison may follow
 }
 
 // walker scans the keys of one server.
@@ -219,9 +230,18 @@ func (c *comparison) batchKeys() int {
 	return min(max(c.Rate/batchesPerSecond, 1), batchKeys)
 }
 
-// pace waits until the rate allows for the reads so far, which include a further number of keys.
+// partBytes is how much the servers can read at once without a long delay.
+func (c *comparison) partBytes() int64 {
+	if c.Rate <= 0 {
+		return batchBytes
+	}
+	return max(int64(c.batchKeys())*bytesPerKey, pieceBytes)
+}
+
+// pace waits until the rate allows for the reads so far, and then adds a number of keys to those. The time that it takes
+// to read them is thus part of the next wait.
 func (w *walker) pace(ctx context.Context, keys int64) error {
-	if w.Rate <= 0 {
+	if w.Rate <= 0 || keys == 0 {
 		return nil
 	}
 	const maxCredit = 10 * time.Millisecond // makes up for oversleeping, but allows no long burst
@@ -229,8 +249,8 @@ func (w *walker) pace(ctx context.Context, keys int64) error {
 	if earliest := time.Now().Add(-maxCredit); w.due.Before(earliest) {
 		w.due = earliest
 	}
-	w.due = w.due.Add(time.Duration(keys) * time.Second / time.Duration(w.Rate))
 	wait := time.Until(w.due)
+	w.due = w.due.Add(time.Duration(keys) * time.Second / time.Duration(w.Rate))
 	w.pacing.Unlock()
 	return ctxtime.Sleep(ctx, wait)
 }
@@ -275,7 +295,7 @@ func (w *walker) scan(ctx context.Context, db int, take func(batch) error) (err 
 				return err
 			}
 			for some := range slices.Chunk(names, w.batchKeys()) {
-				if err := errors.Join(take(batch{w.from, db, some}), w.pace(ctx, int64(len(some)))); err != nil {
+				if err := errors.Join(w.pace(ctx, int64(len(some))), take(batch{w.from, db, some})); err != nil {
 					return err
 				}
 			}

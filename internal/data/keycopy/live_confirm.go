@@ -55,21 +55,11 @@ func (w *walker) confirmInParts(ctx context.Context, db int, keys []*suspect) er
 			}
 		}
 	}
-	limit := int64(batchBytes)
-	if w.Rate > 0 {
-		limit = max(int64(w.batchKeys())*bytesPerKey, pieceBytes)
-	}
-	var part []*suspect
-	var bytes int64
-	for i, k := range keys {
-		part, bytes = append(part, k), bytes+sizes[i]
-		if i+1 < len(keys) && bytes+sizes[i+1] <= limit {
-			continue
-		}
-		if err := w.confirm(ctx, db, part, bytes); err != nil {
+	for _, part := range splitBySize(keys, sizes, w.partBytes()) {
+		if err := w.confirm(ctx, db, part, sum(sizes[:len(part)])); err != nil {
 			return err
 		}
-		part, bytes = nil, 0
+		sizes = sizes[len(part):]
 	}
 	return nil
 }
@@ -109,7 +99,7 @@ func (w *walker) confirm(ctx context.Context, db int, keys []*suspect, bytes int
 		default:
 			f.markHot(func(how string) bool { return how != "" && how != Moving })
 			// The length is quicker to read than the contents, so it may fit between two writes.
-			if k.depth == atOnce && k.size > maxScreened && k.deepen(f, Hot) {
+			if k.depth == atOnce && k.size > smallKey && k.deepen(f, Hot) {
 				k.hot, large = true, append(large, k)
 			}
 		}
@@ -303,79 +293,6 @@ func (f *finding) markHot(unconfirmed func(how string) bool) {
 		if unconfirmed(how) {
 			f.how[r] = Hot
 		}
-	}
-}
-
-// watch is a connection on which keys are watched.
-type watch struct {
-	sh   *shard
-	db   int
-	conn *bulkConn
-	// refused is set if a key could not be watched, because its slot is moving.
-	refused bool
-}
-
-// watch starts to watch keys. It does not affect other clients' transactions.
-func (sh *shard) watch(ctx context.Context, db int, keys []*suspect) (*watch, error) {
-	conn, err := sh.acquire(ctx, db)
-	if err != nil {
-		return nil, sh.wrapError(ctx, "WATCH", err)
-	}
-	var r request
-	for _, k := range keys {
-		r.add("WATCH", k.name)
-	}
-	w := &watch{sh: sh, db: db, conn: conn}
-	replies, err := sh.roundTrip(ctx, conn, r, pipelineTimeout)
-	for i := 0; err == nil && i < len(replies); i++ {
-		if err = replies[i].err(); isRedirect(err) {
-			w.refused, err = true, nil
-		}
-	}
-	if err != nil {
-		w.abandon()
-		return nil, sh.wrapError(ctx, "WATCH", err)
-	}
-	return w, nil
-}
-
-// end runs an empty transaction, and reports whether the keys were untouched. If that fails, as it does after the
-// server's idle timeout, they count as touched.
-func (w *watch) end(ctx context.Context) (untouched bool, _ error) {
-	var r request
-	r.add("MULTI")
-	r.add("EXEC")
-	replies, err := w.sh.roundTrip(ctx, w.conn, r, pipelineTimeout)
-	if err != nil {
-		return false, context.Cause(ctx)
-	}
-	if err := replies[0].err(); err != nil {
-		return false, w.sh.wrapError(ctx, "MULTI", err)
-	}
-	if replies[1].err() == nil {
-		w.sh.release(w.db, w.conn)
-		w.conn = nil
-	}
-	return replies[1].kind == '*' && replies[1].number == 0 && !w.refused, nil
-}
-
-// touched reports whether a client has written to a watched key so far, without ending the watch.
-func (w *watch) touched(ctx context.Context) bool {
-	var r request
-	r.add("CLIENT", "INFO")
-	replies, err := w.sh.roundTrip(ctx, w.conn, r, pipelineTimeout)
-	if err != nil {
-		return true
-	}
-	_, flags, _ := strings.Cut(replies[0].text, " flags=")
-	flags, _, _ = strings.Cut(flags, " ")
-	return strings.Contains(flags, "d")
-}
-
-// abandon closes the connection, unless end has released it.
-func (w *watch) abandon() {
-	if w.conn != nil {
-		_ = w.conn.Close()
 	}
 }
 

@@ -5,11 +5,14 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash"
 	"math"
 	"strconv"
+
+	"github.com/redfleet/redfleet/internal/format/resp"
 )
 
 // depth is how a key is read. If a key is too large for a depth on any server, all servers read it at the next one.
@@ -70,6 +73,8 @@ type pieces struct {
 	length, count, elementBytes int64
 
 	h hash.Hash
+	// buffer saves an allocation for each value that is hashed.
+	buffer []byte
 	// firstExpiry is the earliest expiry of a field so far, or 0.
 	firstExpiry int64
 }
@@ -98,7 +103,7 @@ func (p *pieces) add(values ...any) {
 	for _, v := range values {
 		switch v := v.(type) {
 		case string:
-			fmt.Fprintf(p.h, "$%d:%s", len(v), v)
+			p.addText(v)
 		case []any:
 			fmt.Fprintf(p.h, "*%d:", len(v))
 			p.add(v...)
@@ -106,6 +111,16 @@ func (p *pieces) add(values ...any) {
 			fmt.Fprintf(p.h, ":%v:", v)
 		}
 	}
+}
+
+func (p *pieces) addText(text string) {
+	p.buffer = resp.AppendBulk(p.buffer[:0], text)
+	p.h.Write(p.buffer)
+}
+
+func (p *pieces) addNumber(n uint64) {
+	p.buffer = binary.LittleEndian.AppendUint64(p.buffer[:0], n)
+	p.h.Write(p.buffer)
 }
 
 // digest returns the hash of what was added since the last call.
@@ -156,9 +171,10 @@ func (p *pieces) readByRank(ctx context.Context, kind string) error {
 		}
 		for i, item := range list(piece) {
 			if kind == "zset" && i%2 == 1 {
-				item = scoreBits(replyText(item))
+				p.addNumber(scoreBits(replyText(item)))
+			} else {
+				p.addText(replyText(item))
 			}
-			p.add(item)
 		}
 	}
 	return nil
@@ -179,16 +195,11 @@ func (p *pieces) readUnordered(ctx context.Context, kind string) error {
 		if len(page) != 2 {
 			return fmt.Errorf("%s on %s: unexpected reply", scan, p.from.server)
 		}
-		members, err := p.members(ctx, kind, list(page[1]))
+		members, err := p.addMembers(ctx, kind, list(page[1]), all)
 		if err != nil {
 			return err
 		}
-		for name, m := range members {
-			p.add(name, m.value, m.expires)
-			subtle.XORBytes(all, all, []byte(p.digest()))
-			p.firstExpiry = earlier(p.firstExpiry, m.expires)
-		}
-		cursor, seen = replyText(page[0]), seen+int64(len(members))
+		cursor, seen = replyText(page[0]), seen+int64(members)
 	}
 	if seen > p.length { // a scan can repeat members while the server resizes the table
 		return errTouched
@@ -197,16 +208,28 @@ func (p *pieces) readUnordered(ctx context.Context, kind string) error {
 	return nil
 }
 
-// members converts a page of a scan, and adds the expiries of a hash's fields.
-func (p *pieces) members(ctx context.Context, kind string, page []any) (map[string]part, error) {
+// addMembers combines the members in a page of a scan with all, and counts them. A hash's fields include their expiries.
+func (p *pieces) addMembers(ctx context.Context, kind string, page []any, all []byte) (members int, err error) {
+	var expiries []int64
+	width := 1
 	if kind == "hash" {
-		return p.from.hashParts(ctx, p.db, p.name, page)
+		if expiries, err = p.from.fieldExpiries(ctx, p.db, p.name, page); err != nil {
+			return 0, err
+		}
+		width = 2
 	}
-	members := make(map[string]part, len(page))
-	for _, name := range page {
-		members[replyText(name)] = part{}
+	for i := range len(page) / width {
+		p.addText(replyText(page[i*width]))
+		if kind == "hash" {
+			p.addText(replyText(page[2*i+1]))
+			p.addNumber(uint64(expiries[i]))
+			p.firstExpiry = earlier(p.firstExpiry, expiries[i])
+		}
+		p.buffer = p.h.Sum(p.buffer[:0])
+		subtle.XORBytes(all, all, p.buffer)
+		p.h.Reset()
 	}
-	return members, nil
+	return len(page) / width, nil
 }
 
 // earlier returns the earlier of two expiries, in which 0 means none.

@@ -32,7 +32,7 @@ const maxNamedUncompared = 100
 // replica is a replica with its results so far.
 type replica struct {
 	*shard
-	// limited is a second link to the server, with a maxString.
+	// limited is a second link to the server, with a maxReply.
 	limited *shard
 	// reached is the offset of the last catchUp.
 	reached    int64

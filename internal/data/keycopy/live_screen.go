@@ -2,57 +2,80 @@ package keycopy
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"time"
 )
 
-// maxScreened keeps a batch of the first pass within batchBytes.
-const maxScreened = batchBytes / batchKeys
+// smallKey is the size up to which a whole batch of keys is within batchBytes.
+const smallKey = batchBytes / batchKeys
 
-// screen counts the small keys that are the same on all servers, and returns the other keys. It leaves errors to
-// confirm, which finds their cause. Only the master measures the keys, so the replicas' replies have a limit.
+// screen counts the keys that are the same on all servers, and returns the other keys, and those that are too large to
+// be read without coordination. It leaves errors to confirm, which finds their cause.
 func (w *walker) screen(ctx context.Context, b batch) (doubtful []string, _ error) {
 	measured, _ := b.measure(ctx)
-	sizes, bytes := make([]int64, len(b.names)), int64(0)
-	for i, r := range measured {
-		if size := sizeOf(r); size <= maxScreened {
-			sizes[i], bytes = size, bytes+size
+	limit := min(max(w.MaxBytes, smallKey), maxPlainString)
+	small, at := b.where(func(i int) bool { return measured != nil && measured[i].kind == ':' && measured[i].number <= limit })
+	large, _ := b.where(func(i int) bool { _, screened := slices.BinarySearch(at, i); return !screened })
+	doubtful = large.names
+	w.countEqual(nil, 0, len(doubtful))
+	sizes := make([]int64, len(at))
+	for n, i := range at {
+		sizes[n] = measured[i].number
+	}
+	for _, names := range splitBySize(small.names, sizes, w.partBytes()) {
+		if err := w.pace(ctx, max(sum(sizes[:len(names)])/bytesPerKey-int64(len(names)), 0)); err != nil {
+			return nil, err
 		}
+		doubtful, sizes = append(doubtful, w.unequal(ctx, batch{b.from, b.db, names})...), sizes[len(names):]
 	}
-	ours, replicas := b.readSmall(ctx, sizes), w.working()
-	equal := make([]bool, len(b.names))
-	for i, v := range ours {
-		equal[i] = !v.missing()
-	}
-	for _, r := range replicas {
-		for i, v := range (batch{r.limited, b.db, b.names}).readSmall(ctx, sizes) {
-			equal[i] = equal[i] && sameBytes(ours[i], v) && w.sameExpiry(ours[i].expires, v.expires)
-		}
-	}
-	for i, name := range b.names {
-		if !equal[i] {
-			doubtful = append(doubtful, name)
-		}
-	}
-	w.countEqual(replicas, len(b.names)-len(doubtful), len(b.names))
-	return doubtful, w.pace(ctx, max(bytes/bytesPerKey-int64(len(b.names)), 0))
+	return doubtful, nil
 }
 
-// readSmall returns the values of the keys that have a size. The other values are zero, and so are all after an error.
-func (b batch) readSmall(ctx context.Context, sizes []int64) []value {
-	values, err := b.readSmallStrings(ctx, sizes)
-	b.from.refusesMGET.Store(false) // it was probably a redirect, and all servers must read strings the same way
-	if err == nil {
-		others, at := b.where(func(i int) bool { return sizes[i] > 0 && !values[i].plain })
-		var dumped []value
-		dumped, err = others.read(ctx)
-		for n, v := range dumped {
-			values[at[n]] = v
+// unequal reads keys from all servers, counts those that are equal, and returns the others. Only the master has
+// measured them, so the replicas' replies have a limit.
+func (w *walker) unequal(ctx context.Context, b batch) []string {
+	ours, err := b.readPlain(ctx, func(int) bool { return true })
+	replicas, unequal := w.working(), make([]bool, len(b.names))
+	for i := 0; err == nil && i < len(replicas); i++ {
+		var theirs []value
+		theirs, err = batch{replicas[i].limited, b.db, b.names}.readPlain(ctx, func(i int) bool { return ours[i].plain })
+		for i, v := range theirs {
+			unequal[i] = unequal[i] || ours[i].missing() || !sameBytes(ours[i], v) || !w.sameExpiry(ours[i].expires, v.expires)
 		}
 	}
-	if err != nil {
-		return make([]value, len(b.names))
+	others, _ := b.where(func(i int) bool { return err != nil || unequal[i] })
+	w.countEqual(replicas, len(b.names)-len(others.names), len(b.names))
+	return others.names
+}
+
+func sum(sizes []int64) (total int64) {
+	for _, size := range sizes {
+		total += size
 	}
-	return values
+	return total
+}
+
+// mayHaveExtraKeys reports whether the keys of r have to be scanned. They do not if it has all of the master's keys, no
+// more than that number, and nothing was written meanwhile. It returns at the first doubt, or after the master's walk.
+func (c *comparison) mayHaveExtraKeys(ctx context.Context, r *replica, walked <-chan struct{}) bool {
+	keys := c.master.began.count()
+	if len(c.Types) > 0 || !maps.Equal(keys.Databases, r.began.count().Databases) {
+		return true
+	}
+	for ended := false; !ended; {
+		select {
+		case <-walked:
+			ended = true
+		case <-time.After(100 * time.Millisecond):
+		}
+		if !c.master.unwritten(ctx) || !r.unwritten(ctx) {
+			return true
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return r.diff.Equal != keys.Keys || c.keys != keys.Keys
 }
 
 // absentFromMaster returns the keys of a replica that the master may lack.

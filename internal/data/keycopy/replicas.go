@@ -3,6 +3,8 @@ package keycopy
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -68,6 +70,15 @@ func (sh *shard) checkUnchanged(ctx context.Context) (info, error) {
 			sh.server, text.Count(int(evicted), "key"), now["maxmemory_human"])
 	}
 	return now, nil
+}
+
+// unwritten reports whether the server is known to have the same keys as at Open. A snapshot resets the count of writes,
+// and expiry and eviction are not included in it.
+func (sh *shard) unwritten(ctx context.Context) bool {
+	now, err := sh.info(ctx)
+	changed := func(field string) bool { return now[field] == "" || now[field] != sh.began[field] }
+	counters := []string{"run_id", "rdb_changes_since_last_save", "rdb_last_save_time", "rdb_saves", "expired_keys", "evicted_keys"}
+	return err == nil && !slices.ContainsFunc(counters, changed) && maps.Equal(now.count().Databases, sh.began.count().Databases)
 }
 
 func (sh *shard) await(ctx context.Context, replica *link, offset int64) error {

@@ -57,9 +57,9 @@ type Shard struct {
 	Slots fleet.Slots
 	// Static promises that no client changes the keys.
 	Static bool
-	// noTouch and maxString set the link's fields.
-	noTouch   bool
-	maxString int64
+	// noTouch and maxReply set the link's fields.
+	noTouch  bool
+	maxReply int64
 }
 
 // Key identifies a key by database and binary-safe name.
@@ -117,6 +117,8 @@ type shard struct {
 	pace    throttle
 	// refusesMGET is set after the first error reply to it, and lacksFieldExpiry once HPEXPIRETIME was unknown.
 	refusesMGET, lacksFieldExpiry atomic.Bool
+	// mayHaveExpiries is set once INFO has shown one, or if its counts cannot be trusted.
+	mayHaveExpiries atomic.Bool
 	// evicted is evicted_keys at Open or the last Clear.
 	evicted atomic.Int64
 	// converts holds the shards of the source whose payloads are relabeled for this server. CheckLive fills it.
@@ -132,7 +134,7 @@ func Open(ctx context.Context, shards ...Shard) (*Side, error) {
 	s, crc, capacity := &Side{}, rdb.NewCRCTable(), semaphore.NewWeighted(workers*batchBytes)
 	for _, given := range shards {
 		sh := &shard{link: newLink(given.Master), slots: given.Slots, converts: map[*shard]bool{}, crc: crc, capacity: capacity}
-		sh.static, sh.noTouch, sh.maxString = given.Static, given.noTouch, given.maxString
+		sh.static, sh.noTouch, sh.maxReply = given.Static, given.noTouch, given.maxReply
 		if len(sh.slots) == 0 {
 			sh.slots = fleet.AllSlots()
 		}
@@ -207,9 +209,9 @@ func (s *Side) each(ctx context.Context, do func(context.Context, *shard) error)
 // ownPrefix is the prefix of this package's internal keys.
 const ownPrefix = "redfleet:copy:"
 
-// isOwnKey reports whether name is one of this package's keys or a new group's probe key
+// IsOwnKey reports whether name is one of this package's keys or a new group's probe key
 // (fleet.ProbeKey). These are neither copied nor compared.
-func isOwnKey(name string) bool {
+func IsOwnKey(name string) bool {
 	return strings.HasPrefix(name, ownPrefix) || strings.HasPrefix(name, "redfleet:{") && strings.HasSuffix(name, "}:probe")
 }
 
@@ -218,7 +220,7 @@ func (s *Side) Own(ctx context.Context) (n int64, _ error) {
 	for _, sh := range s.shards {
 		names := sh.client(0).Scan(ctx, 0, "redfleet:*", 4*batchKeys).Iterator()
 		for name := range names.Vals(ctx) {
-			if isOwnKey(name) {
+			if IsOwnKey(name) {
 				n++
 			}
 		}

@@ -13,7 +13,7 @@ import (
 // firstFieldExpiry is the lowest RDB type that can denote a hash with field expiry (rdb.h).
 const firstFieldExpiry = 22
 
-func (v value) hasFieldExpiry() bool { return v.payload[0] >= firstFieldExpiry }
+func (v value) hasFieldExpiry() bool { return !v.plain && v.payload[0] >= firstFieldExpiry }
 
 // mismatch is a key whose payloads differ. Its values may still be equal: set and hash order varies by
 // server, and encodings depend on history, settings and version.
@@ -161,31 +161,38 @@ func (sh *shard) parts(ctx context.Context, db int, name, kind string, reply any
 }
 
 func (sh *shard) hashParts(ctx context.Context, db int, name string, pairs []any) (map[string]part, error) {
-	var expiries []any
-	if len(pairs) > 0 && !sh.lacksFieldExpiry.Load() {
-		query := command{"HPEXPIRETIME", name, "FIELDS", len(pairs) / 2}
-		for pair := range slices.Chunk(pairs, 2) {
-			query = append(query, pair[0])
-		}
-		replies, err := sh.pipeline(ctx, db, query)
-		if err != nil {
-			return nil, err
-		}
-		if err := replies[0].Err(); err != nil && !isUnknownCommand(err) && !goredis.HasErrorPrefix(err, "WRONGTYPE") {
-			return nil, sh.wrapError(ctx, fmt.Sprint("HPEXPIRETIME of ", Key{db, name}), err)
-		}
-		sh.lacksFieldExpiry.Store(isUnknownCommand(replies[0].Err()))
-		expiries = list(replies[0].Val())
+	expiries, err := sh.fieldExpiries(ctx, db, name, pairs)
+	parts := make(map[string]part, len(expiries))
+	for i, expires := range expiries {
+		parts[replyText(pairs[2*i])] = part{value: pairs[2*i+1], expires: expires}
 	}
-	parts := make(map[string]part, len(pairs)/2)
-	for i := range len(pairs) / 2 {
-		p := part{value: pairs[2*i+1]}
-		if i < len(expiries) && expiries[i] != int64(-1) {
-			p.expires, _ = expiries[i].(int64) // -2, for a field that is gone by now, is in the past too
-		}
-		parts[replyText(pairs[2*i])] = p
+	return parts, err
+}
+
+// fieldExpiries returns the expiry, or 0, of each of a hash's fields, which pairs lists with their values.
+func (sh *shard) fieldExpiries(ctx context.Context, db int, name string, pairs []any) ([]int64, error) {
+	expiries := make([]int64, len(pairs)/2)
+	if len(expiries) == 0 || sh.lacksFieldExpiry.Load() {
+		return expiries, nil
 	}
-	return parts, nil
+	query := command{"HPEXPIRETIME", name, "FIELDS", len(expiries)}
+	for pair := range slices.Chunk(pairs, 2) {
+		query = append(query, pair[0])
+	}
+	replies, err := sh.pipeline(ctx, db, query)
+	if err != nil {
+		return nil, err
+	}
+	if err := replies[0].Err(); err != nil && !isUnknownCommand(err) && !goredis.HasErrorPrefix(err, "WRONGTYPE") {
+		return nil, sh.wrapError(ctx, fmt.Sprint("HPEXPIRETIME of ", Key{db, name}), err)
+	}
+	sh.lacksFieldExpiry.Store(isUnknownCommand(replies[0].Err()))
+	for i, expiry := range list(replies[0].Val()) {
+		if i < len(expiries) && expiry != int64(-1) {
+			expiries[i], _ = expiry.(int64) // -2, for a field that is gone by now, is in the past too
+		}
+	}
+	return expiries, nil
 }
 
 // vectorParts reads each element's vector and attributes. The links between them are an index, and are not compared.

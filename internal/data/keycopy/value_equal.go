@@ -34,7 +34,7 @@ func (sh *shard) sameExpiry(other *shard, here, there int64) bool {
 
 // maxSortedTable limits the payloads whose entries sameBytes sorts. A larger table is hashed as it is read, which takes
 // no memory.
-const maxSortedTable = 64 << 10
+const maxSortedTable = maxPlainString
 
 // sameBytes reports whether w is stored as v, which exists, apart from the order of a hash table.
 func sameBytes(v, w value) bool {
@@ -45,13 +45,13 @@ func sameBytes(v, w value) bool {
 	return a == b || len(a) <= maxSortedTable && rdb.SameTable(a, b)
 }
 
-// comparePayloads reports whether the DUMP payloads of two existing keys show that their values are equal, or that they
+// comparePayloads reports whether the payloads of two existing keys show that their values are equal, or that they
 // differ. Only those of one module type can show a difference, because other types have several encodings.
 func comparePayloads(v, w value) (equal, differ bool) {
 	switch {
 	case sameBytes(v, w):
 		return true, false
-	case v.payload[0] != moduleType || w.payload[0] != moduleType:
+	case v.plain || w.plain || v.payload[0] != moduleType || w.payload[0] != moduleType:
 		return false, false
 	}
 	return rdb.CompareModuleValues(v.payload[1:len(v.payload)-footer], w.payload[1:len(w.payload)-footer])

@@ -1,16 +1,11 @@
 package keycopy
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"runtime"
 	"runtime/debug"
-	"slices"
 	"strconv"
-
-	"golang.org/x/sync/errgroup"
-
-	"github.com/redfleet/redfleet/internal/format/rdb"
 )
 
 const (
@@ -22,142 +17,13 @@ const (
 	unknownSize = batchBytes / 16
 )
 
-// batch holds key names from one shard and database.
-type batch struct {
-	from  *shard
-	db    int
-	names []string
-}
-
-// walk calls take for each batch, stopping at the first error.
-type walk func(ctx context.Context, take func(batch) error) error
-
-// walkAll walks the keyspace with SCAN. A key that exists throughout is visited at least once.
-func (s *Side) walkAll(ctx context.Context, take func(batch) error) error {
-	return s.each(ctx, func(ctx context.Context, sh *shard) error {
-		now, err := sh.info(ctx)
-		if err != nil {
-			return err
-		}
-		for _, db := range now.databases() {
-			if s.selection.skipsDB(db) {
-				continue
-			}
-			var selected []string
-			for cursor := ""; cursor != "0"; {
-				var names []string
-				if names, cursor, err = sh.scan(ctx, db, cmp.Or(cursor, "0"), batchKeys, ""); err != nil {
-					return err
-				}
-				if s.selection.Pattern != "" { // a page may have few matches, so collect a full batch
-					selected = append(selected, slices.DeleteFunc(names, s.selection.skipsName)...)
-					if len(selected) == 0 || len(selected) < batchKeys && cursor != "0" {
-						continue
-					}
-					names, selected = selected, nil
-				}
-				if err := take(batch{sh, db, names}); err != nil {
-					return err
-				}
-			}
-		}
-		return nil
-	})
-}
-
-// scan visits about count keys, and returns their names and the next cursor. It omits redfleet's own keys and, if kind
-// is set, keys of other types.
-func (sh *shard) scan(ctx context.Context, db int, cursor string, count int, kind string,
-) (names []string, next string, _ error) {
-	args := []string{cursor, "COUNT", strconv.Itoa(count)}
-	if kind != "" {
-		args = append(args, "TYPE", kind)
-	}
-	var r request
-	r.add("SCAN", args...)
-	replies, err := sh.exchange(ctx, db, r)
-	if err != nil {
-		return nil, "", err
-	}
-	page := replies[0].items
-	if err := replies[0].err(); err != nil {
-		return nil, "", sh.wrapError(ctx, "SCAN", err)
-	} else if len(page) != 2 || page[0].text == "" {
-		return nil, "", fmt.Errorf("SCAN on %s: unexpected reply", sh.server)
-	}
-	names = make([]string, 0, len(page[1].items))
-	for _, name := range page[1].items {
-		if !isOwnKey(name.text) {
-			names = append(names, name.text)
-		}
-	}
-	return names, page[0].text, nil
-}
-
-// walkKeys returns a walk over keys, without duplicates.
-func (s *Side) walkKeys(keys []Key) walk {
-	return func(_ context.Context, take func(batch) error) error {
-		type place struct {
-			sh *shard
-			db int
-		}
-		names := map[place][]string{}
-		for _, k := range keys {
-			p := place{s.shardOf(k.Name), k.DB}
-			if p.sh == nil {
-				return fmt.Errorf("%w: no source server owns the slot of %s", ErrChanged, k)
-			}
-			if !isOwnKey(k.Name) {
-				names[p] = append(names[p], k.Name)
-			}
-		}
-		for p, all := range names {
-			slices.Sort(all)
-			for some := range slices.Chunk(slices.Compact(all), batchKeys) {
-				if err := take(batch{p.sh, p.db, some}); err != nil {
-					return err
-				}
-			}
-		}
-		return nil
-	}
-}
-
-// runBatches processes the batches of w concurrently.
-func runBatches(ctx context.Context, w walk, work func(context.Context, batch) error) error {
-	g, ctx := errgroup.WithContext(ctx)
-	batches := make(chan batch, workers)
-	g.Go(func() error {
-		defer close(batches)
-		return w(ctx, func(b batch) error {
-			select {
-			case batches <- b:
-				return nil
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			}
-		})
-	})
-	for range workers {
-		g.Go(func() error {
-			for b := range batches {
-				if err := work(ctx, b); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	}
-	return g.Wait()
-}
-
 // eachPart splits the batch by batchBytes, and calls work for each part in order.
 func (b batch) eachPart(ctx context.Context, work func(part batch, sizes []int64) error) error {
 	sizes, err := b.sizes(ctx)
 	if err != nil {
 		return err
 	}
-	for _, names := range splitBySize(b.names, sizes) {
+	for _, names := range splitBySize(b.names, sizes, batchBytes) {
 		release, err := b.from.reserve(ctx, sizes[0]) // a large value is alone in its part
 		if err != nil {
 			return err
@@ -171,6 +37,13 @@ func (b batch) eachPart(ctx context.Context, work func(part batch, sizes []int64
 		sizes = sizes[len(names):]
 	}
 	return nil
+}
+
+// CollectLessOften counts untouched memory as live until release is called. A copy allocates quickly but keeps little,
+// so garbage collection would take much of its time. Unlike a higher GOGC, this does not multiply large values.
+func CollectLessOften() (release func()) {
+	ballast := make([]byte, 16<<20)
+	return func() { runtime.KeepAlive(ballast) }
 }
 
 // freeMemory collects garbage before and after a very large value, whose copies would otherwise add to it.
@@ -193,29 +66,17 @@ func (sh *shard) reserve(ctx context.Context, size int64) (release func(), _ err
 // readParts reads the batch's values, and calls work for each part of at most batchBytes.
 func (b batch) readParts(ctx context.Context, work func(loaded) error) error {
 	return b.eachPart(ctx, func(part batch, sizes []int64) error {
-		values, err := part.readSmallStrings(ctx, sizes)
+		usesMGET := !b.from.refusesMGET.Load()
+		values, err := part.readPlain(ctx, func(i int) bool { return usesMGET && sizes[i] <= maxPlainString })
 		if err != nil {
 			return err
 		}
-		var at []int
-		others := batch{from: b.from, db: b.db}
 		for i, v := range values {
-			if !v.plain {
-				at, others.names = append(at, i), append(others.names, part.names[i])
-			}
-		}
-		dumped, err := others.read(ctx)
-		if err != nil {
-			return err
-		}
-		for n, i := range at {
-			v := dumped[n]
-			if p := v.payload; p != "" {
-				if text, short := rdb.ShortString(p[0], p[1:len(p)-footer], maxShortString-len(part.names[i])); short {
-					v.payload, v.plain = text, true
+			if p := v.payload; !v.plain && p != "" {
+				if text, plain := plainString(p[0], p[1:len(p)-footer]); plain {
+					values[i] = value{text, v.expires, true}
 				}
 			}
-			values[i] = v
 		}
 		return work(loaded{part, values})
 	})
@@ -242,17 +103,17 @@ func (b batch) sizes(ctx context.Context) ([]int64, error) {
 	return sizes, err
 }
 
-// splitBySize splits names into parts of at most batchBytes, or of a single larger key.
-func splitBySize(names []string, sizes []int64) (parts [][]string) {
+// splitBySize splits keys into parts of at most limit bytes, or of a single larger key.
+func splitBySize[T any](keys []T, sizes []int64, limit int64) (parts [][]T) {
 	start, sum := 0, int64(0)
 	for i, size := range sizes {
-		if i > start && sum+size > batchBytes {
-			parts, start, sum = append(parts, names[start:i]), i, 0
+		if i > start && sum+size > limit {
+			parts, start, sum = append(parts, keys[start:i]), i, 0
 		}
 		sum += size
 	}
-	if start < len(names) {
-		parts = append(parts, names[start:])
+	if start < len(keys) {
+		parts = append(parts, keys[start:])
 	}
 	return parts
 }
@@ -262,7 +123,7 @@ type value struct {
 	payload string
 	// expires is in Unix milliseconds, or 0 for no expiry.
 	expires int64
-	// plain is set for a short string, whose payload is the string itself. MSET and MGET handle those several times
+	// plain is set if the payload is a string as clients see it. SET and MGET handle that several times
 	// faster than RESTORE and DUMP do.
 	plain bool
 }
@@ -299,16 +160,42 @@ func (l loaded) byShard(s *Side) map[*shard]*loaded {
 	return parts
 }
 
+// read returns the DUMP payloads of the keys.
 func (b batch) read(ctx context.Context) ([]value, error) {
-	var r request
-	r.addEach(b.names, "DUMP")
+	return b.readPlain(ctx, func(int) bool { return false })
+}
+
+// readPlain is like read, but returns plain values for the strings among the keys that try selects. It uses MGET, which
+// unlike GET does not fail on other types, and unlike DUMP does not compress each value or compute its checksum.
+func (b batch) readPlain(ctx context.Context, try func(i int) bool) ([]value, error) {
+	tried, triedAt := b.where(try)
+	dumped, dumpedAt := b.where(func(i int) bool { return !try(i) })
+	r := tried.mget()
+	mgets := r.commands
+	r.addEach(dumped.names, "DUMP")
 	replies, expiries, err := b.withExpiries(ctx, r)
-	values := make([]value, len(replies))
-	for i, r := range replies {
-		if err := r.err(); err != nil {
-			return nil, b.from.wrapError(ctx, fmt.Sprint("DUMP of ", Key{b.db, b.names[i]}), err)
+	if err != nil {
+		return nil, err
+	}
+	found, values := itemsOf(replies[:mgets]), make([]value, len(b.names))
+	if len(found) != len(triedAt) { // the user of an import needs only DUMP, which also reports any other problem
+		b.from.refusesMGET.Store(true)
+		found = make([]reply, len(triedAt))
+	}
+	others := batch{from: b.from, db: b.db}
+	for n, i := range triedAt {
+		if r := found[n]; r.kind != '$' || r.number < 0 || r.number > maxPlainString {
+			others.names, dumpedAt = append(others.names, b.names[i]), append(dumpedAt, i)
+		} else if expiries[i] != gone {
+			values[i] = value{r.text, expiries[i], true}
 		}
-		if len(r.text) > footer && expiries[i] != gone {
+	}
+	more, err := others.askEach(ctx, "DUMP")
+	for n, r := range append(replies[mgets:], more...) {
+		switch i := dumpedAt[n]; {
+		case r.err() != nil:
+			return nil, b.from.wrapError(ctx, fmt.Sprint("DUMP of ", Key{b.db, b.names[i]}), r.err())
+		case len(r.text) > footer && expiries[i] != gone:
 			values[i] = value{payload: r.text, expires: expiries[i]}
 		}
 	}
@@ -318,15 +205,31 @@ func (b batch) read(ctx context.Context) ([]value, error) {
 // gone is the expiry of a key that does not exist.
 const gone = -2
 
-// withExpiries sends r, and in the same round trip reads each key's expiry.
+// withExpiries sends r, and then reads each key's expiry, usually in the same round trip.
 func (b batch) withExpiries(ctx context.Context, r request) (_ []reply, expiries []int64, _ error) {
+	if len(b.names) == 0 || b.from.mayHaveExpiries.Load() {
+		return b.withEachExpiry(ctx, r)
+	}
+	r.add("INFO", "keyspace") // far cheaper than a command for each key
+	replies, err := b.from.exchange(ctx, b.db, r)
+	if err != nil {
+		return nil, nil, err
+	}
+	last := len(replies) - 1
+	if now := parseInfo(replies[last].text); now.lacksExpiries(b.db) {
+		return replies[:last], make([]int64, len(b.names)), nil
+	} else if now.count().Expiring > 0 {
+		b.from.mayHaveExpiries.Store(true)
+	}
+	_, expiries, err = b.withEachExpiry(ctx, request{})
+	return replies[:last], expiries, err
+}
+
+func (b batch) withEachExpiry(ctx context.Context, r request) (_ []reply, expiries []int64, _ error) {
 	own, commands := r.commands, []string{"PEXPIRETIME"}
-	switch {
-	case b.from.static && b.from.began.lacksExpiries(b.db):
-		commands = nil
-	case b.from.absolute:
+	if b.from.absolute {
 		r.addEach(b.names, commands[0])
-	default: // read TIME per key: the local clock may differ, and the server can be slow
+	} else { // read TIME per key: the local clock may differ, and the server can be slow
 		commands = []string{"PTTL", "TIME"}
 		for _, name := range b.names {
 			r.add(commands[0], name)
@@ -393,15 +296,4 @@ func (b batch) types(ctx context.Context) ([]reply, error) {
 // lacksDatabase reports whether the server has no database db.
 func (sh *shard) lacksDatabase(ctx context.Context, db int) bool {
 	return db != 0 && isReply(sh.client(db).Ping(ctx).Err())
-}
-
-// where returns the keys that keep selects, with their positions in b.
-func (b batch) where(keep func(i int) bool) (some batch, at []int) {
-	some = batch{from: b.from, db: b.db}
-	for i, name := range b.names {
-		if keep(i) {
-			some.names, at = append(some.names, name), append(at, i)
-		}
-	}
-	return some, at
 }

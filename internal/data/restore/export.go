@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/data/backup"
 	"github.com/redfleet/redfleet/internal/data/keycopy"
+	"github.com/redfleet/redfleet/internal/data/tempserver"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"
 )
@@ -88,9 +90,9 @@ func exportName(shard, shards int) string {
 	return fmt.Sprintf("shard-%03d.rdb", shard+1)
 }
 
-// addShard loads a shard as a restore does, and saves it from the scratch server.
+// addShard writes the file of a shard.
 func (e *Exported) addShard(ctx context.Context, source Source, i int, shard backup.Shard, to *os.File, o Options) error {
-	l, err := source.loadShard(ctx, i, shard, o)
+	l, err := source.loadShard(ctx, i, shard, o, to)
 	if err != nil {
 		return err
 	}
@@ -113,12 +115,27 @@ func (e *Exported) addShard(ctx context.Context, source Source, i int, shard bac
 	return nil
 }
 
-// loadShard loads a shard of a backup with the installed engine that is closest to the one that wrote it.
-func (s Source) loadShard(ctx context.Context, i int, shard backup.Shard, o Options) (*loadedPart, error) {
+// loadShard loads a shard of a backup with the installed engine that is closest to the one that wrote it. If export
+// is not nil and both have the same format, the keys that no later command names are written to it instead, if possible.
+func (s Source) loadShard(ctx context.Context, i int, shard backup.Shard, o Options, export *os.File) (*loadedPart, error) {
 	writer := shard.Engine + " " + shard.Version
 	engines, err := o.engines(ctx, writer)
 	if err != nil {
 		return nil, err
+	}
+	if put := s.parts[i].put; export != nil && distance(engines[0], writer) == same {
+		s.parts = slices.Clone(s.parts)
+		s.parts[i].put = func(ctx context.Context, dir *tempserver.Dir) error {
+			if err := put(ctx, dir); err != nil {
+				return err
+			}
+			o.report("writing"+s.partSuffix(i), 0)
+			if dir.StartExtract(ctx, export) == nil {
+				return nil
+			}
+			_, err := export.Seek(0, io.SeekStart)
+			return cmp.Or(context.Cause(ctx), err, export.Truncate(0))
+		}
 	}
 	l, err := s.load(ctx, i, engines, o, func(*loadedPart) error { return nil })
 	if errors.Is(err, keycopy.ErrNewer) {

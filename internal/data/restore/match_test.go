@@ -51,6 +51,11 @@ func TestMatchChangesOnlyMatchingKeys(t *testing.T) {
 				waittest.For(t, waittest.Limit, "a key has expired", func() bool { return r.source.Do("EXISTS", "kexpired") == int64(0) })
 				r.group.Do("MSET", "other", "new", "knew", "new", "kexpired", "new", "k2", "new")
 				r.beforeCopy = func() { r.group.Do("MSET", "k1", "new", "k3", "new", "klogged", "new", "kset", "new") }
+				r.afterCopy = func() {
+					if r.group.Do("EXISTS", "redfleet:copy:unfinished") != int64(0) {
+						t.Error("the group was marked as unfinished")
+					}
+				}
 
 				want := keytest.Read(t, r.source.Client)
 				delete(want, "deleted")
@@ -65,7 +70,7 @@ func TestMatchChangesOnlyMatchingKeys(t *testing.T) {
 				plan, done, err := r.restoreMatching()
 				errtest.Must(t, err)
 				sent := r.group.Client.Info(t.Context(), "commandstats").Val()
-				if bad := regexp.MustCompile(`cmdstat_(flush|function|del|unlink|scan|set:).*`).FindAllString(sent, -1); bad != nil {
+				if bad := regexp.MustCompile(`cmdstat_(flush|function|del|unlink|scan).*`).FindAllString(sent, -1); bad != nil {
 					t.Errorf("the group received %q", bad)
 				}
 				if differing := keytest.Differing(want, keytest.Read(t, r.group.Client)); len(differing) > 0 {

@@ -285,6 +285,7 @@ func (r *Restore) checkParts(ctx context.Context) (err error) {
 		return r.checkMatching(ctx)
 	}
 	p := Plan{Source: r.Source, At: r.At, Warnings: r.source.Warnings}
+	r.o.report("counting the group's keys", 0)
 	if p.Held, err = r.target.UserKeys(ctx); err != nil {
 		return err
 	}
@@ -329,6 +330,7 @@ func (r *Restore) checkParts(ctx context.Context) (err error) {
 		if p.Held == 0 {
 			continue
 		}
+		r.o.report("finding the keys that the group would lose"+r.source.partSuffix(i), 0)
 		d, err := r.owners.subset(i).Within(ctx, r.target, l.Side)
 		if err != nil {
 			return err

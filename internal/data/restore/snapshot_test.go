@@ -388,3 +388,18 @@ func TestOnlyOwnSnapshotNeedsDiskSpace(t *testing.T) {
 		}
 	}
 }
+
+// TestLossCountsKeysOfEachKind has as many keys in the group as in the snapshot, so their numbers alone show nothing.
+func TestLossCountsKeysOfEachKind(t *testing.T) {
+	t.Parallel()
+	r := newSnapshotRig(t)
+	r.source.Do("MSET", "equal", 1, "changed", 1, "deleted", 1)
+	r.source.Do("SAVE")
+	r.group.Do("MSET", "equal", 1, "changed", 2, "added", 1)
+	if plan, _ := r.restore(0); plan.Lost.Absent != 1 || plan.Lost.Changed != 1 {
+		t.Errorf("%+v", plan.Lost)
+	}
+	if plan, _ := r.restore(0); plan.Lost.Any() {
+		t.Errorf("after a restore: %+v", plan.Lost)
+	}
+}

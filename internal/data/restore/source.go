@@ -304,7 +304,11 @@ func (l *loadedPart) start(ctx context.Context, e engine.Engine, p part, progres
 			return err
 		}
 	}
-	if l.count, err = l.Count(ctx); err == nil && p.counted != nil {
+	l.count, err = l.Count(ctx)
+	if e := l.dir.Extract; e != nil {
+		l.count.Keys, l.count.Expiring = l.count.Keys+e.Keys, l.count.Expiring+e.Expiring
+	}
+	if err == nil && p.counted != nil {
 		l.miscount = checkCounts(l.count, *p.counted)
 	}
 	return err

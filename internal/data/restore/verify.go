@@ -36,7 +36,7 @@ func Verify(ctx context.Context, repo *backup.Repo, id string, o Options) (backu
 	proof, source := backup.Proof{Backup: found.Manifest.ID, OK: true}, OfBackup(repo, found)
 	for i, shard := range found.Manifest.Shards {
 		writer := shard.Engine + " " + shard.Version
-		l, err := source.loadShard(ctx, i, shard, o)
+		l, err := source.loadShard(ctx, i, shard, o, nil)
 		if err == nil {
 			proof.Keys = proof.Keys + l.count.Keys
 			proof.Engine = l.server.Engine.Name

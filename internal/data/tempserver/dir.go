@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
+	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/sys/kernel"
 	"github.com/redfleet/redfleet/internal/sys/osdep"
 	"github.com/redfleet/redfleet/internal/text"
@@ -47,6 +48,8 @@ type Dir struct {
 	logSize  int64
 	// HoldsSnapshot is set if Snapshot occupies disk space that loading it into a server would have freed.
 	HoldsSnapshot bool
+	// Extract is set by StartExtract.
+	Extract *rdb.Extract
 }
 
 // NewDir creates a directory under parent, which defaults to $TMPDIR or /var/tmp (on disk,

@@ -312,10 +312,13 @@ func firstWarnings(log string) string {
 	return strings.Join(warnings, "; ")
 }
 
-// Save writes the server's data as an RDB file in the format of its engine.
+// Save writes the server's data as an RDB file in the format of its engine, or finishes its directory's Extract with it.
 func (s *Server) Save(ctx context.Context, to io.Writer) error {
 	return s.withSnapshot(ctx, func(path string) error {
 		return withFile(path, func(in io.Reader) error {
+			if s.dir.Extract != nil {
+				return s.dir.Extract.Finish(in, totalSize(path))
+			}
 			_, err := io.Copy(to, in)
 			return err
 		})

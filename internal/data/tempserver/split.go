@@ -19,7 +19,36 @@ import (
 
 // Split takes those keys out of the directory's snapshot that no later command names, and sets d.Snapshot to them. A
 // server then needs memory only for the others. After an error, the directory is unchanged.
-func (d *Dir) Split(ctx context.Context) (err error) {
+func (d *Dir) Split(ctx context.Context) error {
+	var snapshot *keycopy.Snapshot
+	err := d.divide(ctx, func(whole *os.File, named func(string) bool, rest io.Writer) (err error) {
+		snapshot, err = keycopy.SplitSnapshot(ctx, whole, named, rest)
+		return err
+	})
+	if err == nil {
+		d.Snapshot = snapshot
+	}
+	return err
+}
+
+// StartExtract is like Split, but writes the keys to out, as the beginning of an RDB file, and sets d.Extract. A server's
+// Save adds the others. After an error, out may have been written to.
+func (d *Dir) StartExtract(ctx context.Context, out io.Writer) error {
+	var extract *rdb.Extract
+	err := d.divide(ctx, func(whole *os.File, named func(string) bool, rest io.Writer) (err error) {
+		defer context.AfterFunc(ctx, func() { _ = whole.Close() })()
+		stays := func(name string) bool { return named(name) || keycopy.IsOwnKey(name) }
+		extract, err = rdb.StartExtract(whole, stays, out, rest)
+		return err
+	})
+	if err == nil {
+		d.Extract = extract
+	}
+	return err
+}
+
+// divide replaces the directory's snapshot with what take writes to rest. named selects the keys that later commands may name.
+func (d *Dir) divide(ctx context.Context, take func(whole *os.File, named func(string) bool, rest io.Writer) error) error {
 	base, increments, err := rdb.Listed(d.manifest())
 	if err != nil {
 		return err
@@ -51,14 +80,12 @@ func (d *Dir) Split(ctx context.Context) (err error) {
 		return errors.Join(err, whole.Close())
 	}
 	out := bufio.NewWriterSize(fittingWriter{d, rest}, 1<<20)
-	snapshot, err := keycopy.SplitSnapshot(ctx, whole, named.mayHave, out)
-	if err = cmp.Or(err, out.Flush(), rest.Close()); err == nil {
+	if err = cmp.Or(take(whole, named.mayHave, out), out.Flush(), rest.Close()); err == nil {
 		err = os.Rename(rest.Name(), base) // this replaces a link, not its target
 	}
 	if err != nil {
 		return errors.Join(err, whole.Close(), os.Remove(rest.Name()))
 	}
-	d.Snapshot = snapshot
 	d.whole = whole
 	d.stamp = stamp
 	d.logSize = logSize

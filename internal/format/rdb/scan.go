@@ -24,6 +24,10 @@ type Record struct {
 	Value string
 	// Size estimates the memory that the key needs on a server, which can be far more than it has in the file.
 	Size int64
+	// piece numbers the pieces of a very large key from 1. They have its DB, Name and Expires.
+	piece int
+	// hint is set for a record that only describes the size of the data.
+	hint bool
 }
 
 const (
@@ -64,8 +68,8 @@ func (s *scanner) scan() error {
 	if err := cmp.Or(s.err, new(Aux).readMagic(strings.NewReader(r.Raw))); err != nil {
 		return err
 	}
-	for wanted := true; s.err == nil; {
-		if wanted {
+	for s.current = &r; s.err == nil; {
+		if !r.hint || s.hints {
 			if err := s.visit(&r); err != nil {
 				return err
 			}
@@ -75,13 +79,22 @@ func (s *scanner) scan() error {
 			return s.finish()
 		}
 		s.at = s.start
-		wanted = s.record(&r)
+		r.hint = !s.record(&r)
 		r.Raw = s.data[s.start:s.at]
 		if s.divided {
-			r, wanted = Record{Raw: r.Raw, DB: r.DB}, true
+			r = s.nextPiece()
 		}
 	}
 	return s.err
+}
+
+// nextPiece returns the part of the current record that is in the window.
+func (s *scanner) nextPiece() Record {
+	r := s.current
+	if r.IsKey {
+		r.piece++
+	}
+	return Record{Raw: s.data[s.start:s.at], DB: r.DB, Name: r.Name, Expires: r.Expires, piece: r.piece}
 }
 
 // scanner holds a window on a file.
@@ -90,6 +103,9 @@ type scanner struct {
 	in     io.Reader
 	visit  func(*Record) error
 	buffer []byte
+	// hints makes it visit the size hints too.
+	hints   bool
+	current *Record
 	// sum is the checksum of all that was read. It stays 0 without a table.
 	table *crc64.Table
 	sum   uint64
@@ -108,7 +124,8 @@ func (s *scanner) extend(n uint64) (uint64, error) {
 			if n > maxString { // nothing that long is decoded
 				n, s.at = n-uint64(len(s.data)-s.at), len(s.data)
 			}
-			if err := s.visit(&Record{Raw: s.data[s.start:s.at]}); err != nil {
+			piece := s.nextPiece()
+			if err := s.visit(&piece); err != nil {
 				return 0, err
 			}
 			s.start = s.at
