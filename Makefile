@@ -243,11 +243,14 @@ vagrant-test:
 	@.ci/install vagrant
 	@REDFLEET_BOX_FILE=$$(go run ./vagrant/box) .ci/test/machines -v ./e2e/machines/vagrant
 
+# This test makes 20 switchovers, each of which must fit into its write pause. A second cluster can starve them.
+NEEDS_THE_HOST := ^TestOutsideClients$$
 .PHONY: test-kubernetes
 test-kubernetes:
 	.ci/test/kubernetes --build
 	$(OPERATOR_TESTS) -v
-	CLUSTERS=$(or $(CLUSTERS),2) .ci/test/kubernetes
+	CLUSTERS=$(or $(CLUSTERS),2) .ci/test/kubernetes -skip '$(NEEDS_THE_HOST)'
+	CLUSTERS=1 .ci/test/kubernetes -run '$(NEEDS_THE_HOST)'
 
 # --- Simulation and other campaigns
 
@@ -284,9 +287,9 @@ bench-%: deps binary ## run one benchmark of e2e/bench, such as bench-crash or b
 	go run ./e2e/bench $* --redfleet $(BINARY) $(strip $(BENCH_FLAGS) $(FLAGS))
 
 # Each variable applies only to the benchmarks that have its flag, so that `make bench` accepts them all.
-bench-backup bench-size: BENCH_FLAGS += $(GB:%=--gb %)
+bench-backup bench-breadth bench-size: BENCH_FLAGS += $(GB:%=--gb %)
 bench-analyze bench-compare bench-restore: BENCH_FLAGS += $(KEYS:%=--keys %)
-bench-restore: BENCH_FLAGS += $(ONLY:%=--only %)
+bench-breadth bench-restore: BENCH_FLAGS += $(ONLY:%=--only %)
 bench-size bench-unattended: BENCH_FLAGS += $(EVENTS:%=--events %)
 bench-size: BENCH_FLAGS += $(LEVELS:%=--levels %)
 bench-unattended: BENCH_FLAGS += $(SETUPS:%=--setups %)
@@ -295,7 +298,7 @@ bench-clients bench-proxy bench-proxied bench-suite: deps-clients
 bench-unattended: deps-disks consul
 bench-footprint: bench-spec
 
-BENCHMARKS := bringup crash clients footprint fleet masters cluster proxy proxy-crash synchronous size backup restore analyze compare tls
+BENCHMARKS := bringup crash clients footprint fleet masters cluster proxy proxy-crash synchronous size backup restore analyze compare breadth tls
 
 .PHONY: bench bench-node-loss bench-page
 bench: $(BENCHMARKS:%=bench-%)

@@ -57,7 +57,7 @@ func benchAnalyze(ctx context.Context, flags *flag.FlagSet, args []string, binar
 				took = time.Since(began)
 				ended <- errors.Join(err, json.Unmarshal([]byte(out), &report))
 			}()
-			peak, err := b.peakMemory("backup", ended)
+			peak, err := m.peakMemory("backup", ended)
 			if err != nil {
 				return err
 			}

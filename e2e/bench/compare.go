@@ -207,7 +207,7 @@ func (b *compareBench) findDifferences(ctx context.Context, planted []plantedKey
 				ended <- errors.Join(errors.New("expected exit code 3 and a JSON document"), err)
 			}
 		}()
-		peak, err = restoreBench{m: b.m}.peakMemory("compare", ended)
+		peak, err = b.m.peakMemory("compare", ended)
 		return err
 	})
 	if err != nil {

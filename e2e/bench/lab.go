@@ -49,8 +49,45 @@ func (l *lab) start(ctx context.Context, node int) error {
 
 // run runs a redfleet command in the lab's environment.
 func (l *lab) run(ctx context.Context, args ...string) (string, error) {
-	words := append([]string{"-c", `. "$0" && exec "$@"`, filepath.Join(l.dir, "env"), l.m.redfleet}, args...)
-	return command(ctx, "bash", words...)
+	return command(ctx, "bash", l.shellArgs(args)...)
+}
+
+func (l *lab) shellArgs(args []string) []string {
+	return append([]string{"-c", `. "$0" && exec "$@"`, filepath.Join(l.dir, "env"), l.m.redfleet}, args...)
+}
+
+// measure is like run, but returns the command's cost.
+func (l *lab) measure(ctx context.Context, args ...string) (c cost, _ error) {
+	ended, began := make(chan error, 1), time.Now()
+	go func() {
+		_, peak, err := commandWithPeak(ctx, "bash", l.shellArgs(args)...)
+		c = cost{time.Since(began), peak}
+		ended <- err
+	}()
+	sum, err := l.m.peakMemory(args[0], ended)
+	return cost{c.took, max(c.peak, sum)}, err
+}
+
+// peakMemory adds up the peak memory of a redfleet command and its scratch servers, until the command has ended.
+func (m *machine) peakMemory(name string, ended <-chan error) (sum int64, _ error) {
+	peaks := map[int]int64{}
+	for {
+		select {
+		case err := <-ended:
+			return sum, err
+		case <-time.After(250 * time.Millisecond):
+		}
+		list, _ := processes() // the next round may succeed
+		for _, p := range list {
+			isCommand := p.exe == m.redfleet && len(p.argv) > 1 && p.argv[1] == name
+			if !isCommand && !strings.HasPrefix(filepath.Base(p.cwd), "redfleet-scratch-") {
+				continue
+			}
+			if u, err := usageOf(p.pid); err == nil && u.peak > peaks[p.pid] {
+				sum, peaks[p.pid] = sum+u.peak-peaks[p.pid], u.peak
+			}
+		}
+	}
 }
 
 // verified runs `redfleet verify` to confirm that the measured group is healthy.

@@ -16,6 +16,7 @@
 //	bench restore     restore and import, against the engine's own load and sync
 //	bench analyze     backup analyze, against the engine's load of the same keys
 //	bench compare     compare under writes: time, memory, planted differences and the clients' p99
+//	bench breadth     every command with 1 and 30 groups, and the data commands on several shapes and sizes
 //	bench synchronous throughput and latency through a proxy, synchronous against acknowledged without WAIT
 //	bench size        restarts, stalls and crashes of a group with data, against plain Sentinel
 //	bench unattended  failures of a cluster without an operator, against a plain Redis Cluster
@@ -55,6 +56,7 @@ const usage = `usage: bench bringup [--nodes 3,5] [--rounds 5] [--plain-rounds 3
        bench analyze [--keys 10000000] [--net 127.0.0] [--redfleet bin/redfleet]
        bench compare [--keys 2000000] [--load 5000] [--window 10s] [--net 127.0.0] [--redfleet bin/redfleet]
        bench restore [--keys 2000000] [--only restore,scratch,import] [--net 127.0.0] [--redfleet bin/redfleet]
+       bench breadth [--gb 0.2] [--only small,hashes,commands…] [--net 127.0.0] [--redfleet bin/redfleet]
        bench synchronous [--rounds 5] [--window 1s] [--conns 50,1] [--delays 0,1ms,5ms] [--net 127.0.0] [--redfleet bin/redfleet]
        bench size [--gb 0.4] [--events crash,hung…] [--levels plain,fast,synchronous] [--limit 5m] [--net 127.0.0] [--redfleet bin/redfleet]
        bench unattended [--events cold-start,partition…] [--setups redfleet,plain] [--parallel 12] [--limit 90s] [--logs dist/unattended] [--net 127.0.0] [--redfleet bin/redfleet]
@@ -150,6 +152,8 @@ func run(ctx context.Context, args []string) error {
 		return benchCompare(ctx, flags, args[1:], binary)
 	case "restore":
 		return benchRestore(ctx, flags, args[1:], binary)
+	case "breadth":
+		return benchBreadth(ctx, flags, args[1:], binary)
 	case "synchronous":
 		return benchSynchronous(ctx, flags, args[1:], binary)
 	case "size":

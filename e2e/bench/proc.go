@@ -20,6 +20,12 @@ const cleanupLimit = 30 * time.Second
 // command runs a program to completion. Cancellation sends SIGTERM, then SIGKILL after ten seconds.
 // Errors include the end of the output.
 func command(ctx context.Context, name string, args ...string) (stdout string, err error) {
+	stdout, _, err = commandWithPeak(ctx, name, args...)
+	return stdout, err
+}
+
+// commandWithPeak also returns the peak resident memory of the program, or of its largest child.
+func commandWithPeak(ctx context.Context, name string, args ...string) (stdout string, peak int64, err error) {
 	cmd := exec.CommandContext(ctx, name, args...)
 	// Use a new process group, so Ctrl-C cannot interrupt cleanup.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -30,9 +36,12 @@ func command(ctx context.Context, name string, args ...string) (stdout string, e
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	if err := cmd.Run(); err != nil {
 		text := errs.String() + out.String()
-		return out.String(), fmt.Errorf("%s %s: %w\n%s", filepath.Base(name), strings.Join(args, " "), err, text[max(0, len(text)-3000):])
+		return out.String(), 0, fmt.Errorf("%s %s: %w\n%s", filepath.Base(name), strings.Join(args, " "), err, text[max(0, len(text)-3000):])
 	}
-	return out.String(), nil
+	if usage, ok := cmd.ProcessState.SysUsage().(*syscall.Rusage); ok {
+		peak = usage.Maxrss << 10
+	}
+	return out.String(), peak, nil
 }
 
 // process is one entry of /proc.

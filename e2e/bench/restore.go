@@ -76,7 +76,7 @@ func (b restoreBench) run(ctx context.Context, ways []string) (took time.Duratio
 		return 0, err
 	}
 	if slices.Contains(ways, "restore") {
-		engine, err := b.loadAndSync(ctx)
+		_, engine, err := b.loadAndSync(ctx)
 		if err != nil {
 			return 0, err
 		}
@@ -173,12 +173,13 @@ func (b restoreBench) fill(ctx context.Context, c *goredis.Client, format string
 	return c.Save(ctx).Err()
 }
 
-func (b restoreBench) loadAndSync(ctx context.Context) (took time.Duration, err error) {
+// loadAndSync returns the times until a plain server has loaded the file, and until two replicas have synced with it too.
+func (b restoreBench) loadAndSync(ctx context.Context) (loaded, took time.Duration, err error) {
 	err = b.withServer(ctx, 2, func(second *goredis.Client) error {
 		return b.withServer(ctx, 3, func(third *goredis.Client) error {
 			began := time.Now()
 			return b.withServer(ctx, 1, func(*goredis.Client) error {
-				progress("the engine loaded the file in %.1f s", time.Since(began).Seconds())
+				loaded = time.Since(began)
 				const linked = "master_link_status:up"
 				follow := func(c *goredis.Client) error { return c.Do(ctx, "REPLICAOF", b.m.host(1), plainPort).Err() }
 				if err := errors.Join(follow(second), follow(third)); err != nil {
@@ -190,7 +191,7 @@ func (b restoreBench) loadAndSync(ctx context.Context) (took time.Duration, err 
 			})
 		})
 	})
-	return took, err
+	return loaded, took, err
 }
 
 func (b restoreBench) printRate(ctx context.Context, name string, args ...string) error {
@@ -211,13 +212,8 @@ func (b restoreBench) measure(ctx context.Context, then func(context.Context, *l
 	if err != nil {
 		return 0, 0, err
 	}
-	ended, began := make(chan error, 1), time.Now()
-	go func() {
-		_, err := l.run(ctx, args...)
-		took = time.Since(began)
-		ended <- err
-	}()
-	if peak, err = b.peakMemory(args[0], ended); err != nil {
+	c, err := l.measure(ctx, args...)
+	if took, peak = c.took, c.peak; err != nil {
 		return 0, 0, err
 	}
 	password, err := l.password(ctx)
@@ -279,26 +275,4 @@ func (b restoreBench) restoreMatching(ctx context.Context, l *lab, full time.Dur
 		err = errors.New("the restore of some keys took longer than that of all")
 	}
 	return err
-}
-
-// peakMemory adds up the peak memory of a redfleet command and its scratch servers, until the command has ended.
-func (b restoreBench) peakMemory(name string, ended <-chan error) (sum int64, _ error) {
-	peaks := map[int]int64{}
-	for {
-		list, _ := processes() // the next round may succeed
-		for _, p := range list {
-			isCommand := p.exe == b.m.redfleet && len(p.argv) > 1 && p.argv[1] == name
-			if !isCommand && !strings.HasPrefix(filepath.Base(p.cwd), "redfleet-scratch-") {
-				continue
-			}
-			if u, err := usageOf(p.pid); err == nil && u.peak > peaks[p.pid] {
-				sum, peaks[p.pid] = sum+u.peak-peaks[p.pid], u.peak
-			}
-		}
-		select {
-		case err := <-ended:
-			return sum, err
-		case <-time.After(250 * time.Millisecond):
-		}
-	}
 }
