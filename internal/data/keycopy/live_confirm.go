@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
@@ -24,7 +26,7 @@ type suspect struct {
 	size int64
 	hot  bool
 	// fieldExpiry is set once a server has a field expiry in this hash. From then on, all read it field by field.
-	fieldExpiry bool
+	fieldExpiry atomic.Bool
 	depth       depth
 	// recorded has the replicas whose result was found at a lesser depth.
 	recorded []*replica
@@ -194,12 +196,8 @@ func (w *walker) attempt(ctx context.Context, db int, keys []*suspect) (*attempt
 	if a.before, err = w.master.states(ctx, db, keys, o); err != nil {
 		return nil, err
 	}
-	err = w.readReplicas(ctx, &a.now, func(r *replica) error {
-		states, err := r.states(ctx, db, keys, o)
-		if err == nil {
-			a.replicas, a.states = append(a.replicas, r), append(a.states, states)
-		}
-		return err
+	a.replicas, a.states, err = readReplicas(ctx, w.comparison, &a.now, func(r *replica) ([]state, error) {
+		return r.states(ctx, db, keys, o)
 	})
 	if err != nil {
 		return nil, err
@@ -228,23 +226,32 @@ func (w *walker) attempt(ctx context.Context, db int, keys []*suspect) (*attempt
 	return a, err
 }
 
-// readReplicas calls read for each replica once it has caught up, and advances now to the replicas' clocks. A replica
-// that fails meanwhile is no longer among working.
-func (c *comparison) readReplicas(ctx context.Context, now *time.Time, read func(*replica) error) error {
+// readReplicas calls read for all replicas at the same time, once they have caught up, and advances now to their clocks. It
+// returns the replicas that have not failed meanwhile, with their results.
+func readReplicas[T any](ctx context.Context, c *comparison, now *time.Time, read func(*replica) (T, error),
+) (working []*replica, results []T, _ error) {
 	replicas, err := c.catchUp(ctx)
-	for _, r := range replicas {
-		var after info
-		if err = whileBusy(ctx, func() error { return read(r) }); err == nil {
-			after, err = c.checkReplica(ctx, r)
-			*now = later(*now, after)
-		}
-		if err != nil {
-			if err = c.fail(ctx, r, err); err != nil {
-				break
+	if err != nil {
+		return nil, nil, err
+	}
+	all, after, failures := make([]T, len(replicas)), make([]info, len(replicas)), make([]error, len(replicas))
+	var reads sync.WaitGroup
+	for i, r := range replicas {
+		reads.Go(func() {
+			if failures[i] = whileBusy(ctx, func() (err error) { all[i], err = read(r); return err }); failures[i] == nil {
+				after[i], failures[i] = c.checkReplica(ctx, r)
 			}
+		})
+	}
+	reads.Wait()
+	for i, r := range replicas {
+		if failures[i] == nil {
+			working, results, *now = append(working, r), append(results, all[i]), later(*now, after[i])
+		} else if err := c.fail(ctx, r, failures[i]); err != nil {
+			return nil, nil, err
 		}
 	}
-	return err
+	return working, results, nil
 }
 
 // later returns the later of t and the time of an INFO reply.
@@ -315,23 +322,22 @@ func (c *comparison) compareFunctions(ctx context.Context) error {
 	const changes = "function|load function|delete function|flush function|restore"
 	for n := 1; ; n++ {
 		var ours map[string]string
-		theirs := map[*replica]map[string]string{}
+		var replicas []*replica
+		var theirs []map[string]string
 		before, err := c.master.calls(ctx, changes)
 		if err == nil {
 			err = whileBusy(ctx, func() (err error) { ours, err = c.master.functions(ctx); return err })
 		}
 		if err == nil {
-			err = c.readReplicas(ctx, new(time.Time), func(r *replica) (err error) {
-				theirs[r], err = r.functions(ctx)
-				return err
+			replicas, theirs, err = readReplicas(ctx, c, new(time.Time), func(r *replica) (map[string]string, error) {
+				return r.functions(ctx)
 			})
 		}
 		if err != nil {
 			return err
 		}
 		after, err := c.master.calls(ctx, changes)
-		replicas := c.working()
-		equal := !slices.ContainsFunc(replicas, func(r *replica) bool { return !maps.Equal(ours, theirs[r]) })
+		equal := !slices.ContainsFunc(theirs, func(libraries map[string]string) bool { return !maps.Equal(ours, libraries) })
 		switch {
 		case err != nil, equal:
 			return err
@@ -339,8 +345,8 @@ func (c *comparison) compareFunctions(ctx context.Context) error {
 			recordLibraries(replicas, ours, theirs)
 			return nil
 		case n == maxAttempts:
-			for _, r := range replicas {
-				r.diff.LibrariesHot = !maps.Equal(ours, theirs[r])
+			for i, r := range replicas {
+				r.diff.LibrariesHot = !maps.Equal(ours, theirs[i])
 			}
 			return nil
 		}

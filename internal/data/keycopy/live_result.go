@@ -91,20 +91,20 @@ func (r *replica) record(k Key, how string, agreed bool) {
 	r.diff.Add(one)
 }
 
-func recordLibraries(replicas []*replica, ours map[string]string, theirs map[*replica]map[string]string) {
-	for _, r := range replicas {
-		all := maps.Clone(theirs[r])
+func recordLibraries(replicas []*replica, ours map[string]string, theirs []map[string]string) {
+	for i, r := range replicas {
+		all := maps.Clone(theirs[i])
 		if all == nil {
 			all = map[string]string{}
 		}
 		maps.Copy(all, ours)
 		for _, name := range slices.Sorted(maps.Keys(all)) {
-			if ours[name] == theirs[r][name] {
+			if ours[name] == theirs[i][name] {
 				continue
 			}
 			r.diff.Libraries = append(r.diff.Libraries, name)
-			disagrees := func(other *replica) bool { return theirs[other][name] != theirs[r][name] }
-			if len(replicas) > 1 && !slices.ContainsFunc(replicas, disagrees) {
+			disagrees := func(other map[string]string) bool { return other[name] != theirs[i][name] }
+			if len(replicas) > 1 && !slices.ContainsFunc(theirs, disagrees) {
 				r.diff.Agreed++
 			}
 		}

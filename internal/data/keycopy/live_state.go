@@ -108,8 +108,10 @@ func (b batch) readValues(ctx context.Context, keys []*suspect, all []state) err
 		case v.missing():
 			all[i] = state{content: content{kind: noKey}}
 		case all[i].kind == "hash":
-			keys[i].fieldExpiry = keys[i].fieldExpiry || v.hasFieldExpiry()
-			all[i].byField = keys[i].fieldExpiry
+			if v.hasFieldExpiry() {
+				keys[i].fieldExpiry.Store(true)
+			}
+			all[i].byField = keys[i].fieldExpiry.Load()
 		default:
 			all[i].payload = v.payload
 		}

@@ -3,6 +3,7 @@ package keycopy
 import (
 	"context"
 	"strings"
+	"sync"
 )
 
 // watch is a connection on which keys are watched.
@@ -12,6 +13,8 @@ type watch struct {
 	conn *bulkConn
 	// refused is set if a key could not be watched, because its slot is moving.
 	refused bool
+	// asking is held by touched, which the reads of several servers call.
+	asking sync.Mutex
 }
 
 // watch starts to watch keys. It does not affect other clients' transactions.
@@ -60,6 +63,8 @@ func (w *watch) end(ctx context.Context) (untouched bool, _ error) {
 
 // touched reports whether a client has written to a watched key so far, without ending the watch.
 func (w *watch) touched(ctx context.Context) bool {
+	w.asking.Lock()
+	defer w.asking.Unlock()
 	var r request
 	r.add("CLIENT", "INFO")
 	replies, err := w.sh.roundTrip(ctx, w.conn, r, pipelineTimeout)
