@@ -20,9 +20,13 @@ const (
 // server would otherwise rewrite its AOF each time that doubles, which costs about as much as the writes do.
 //
 // Every write still goes to the AOF, and rewrites are never turned off. If resume is not called, an AOF can therefore
-// stay as large as the data was, but cannot grow without limit. Errors are ignored for the same reason.
+// stay larger than the data, but cannot grow without limit. Errors are ignored for the same reason.
 func (s *Side) DeferRewrites(ctx context.Context, bytes int64) (resume func()) {
-	if size := bytes / int64(len(s.shards)); size > defaultRewriteSize {
+	var held int64 // a flush does not shrink an AOF
+	for _, sh := range s.shards {
+		held = max(held, sh.began.number("aof_current_size"))
+	}
+	if size := held + bytes/int64(len(s.shards)); size > defaultRewriteSize {
 		s.setRewriteSize(ctx, size-size%rewriteStep+1)
 	}
 	return sync.OnceFunc(func() { s.setRewriteSize(context.WithoutCancel(ctx), defaultRewriteSize) })

@@ -368,6 +368,12 @@ func TestDeferRewrites(t *testing.T) {
 	side.DeferRewrites(t.Context(), 1<<30) // as if killed
 	side.DeferRewrites(t.Context(), 1)()
 	want("after the next copy", defaultRewriteSize)
+	logging := start(t, "appendonly yes")
+	logging.Do("SET", "flushed", strings.Repeat("x", 3*rewriteStep))
+	logging.side(t).DeferRewrites(t.Context(), 1<<30)
+	if got := logging.Client.ConfigGet(t.Context(), rewriteSetting).Val()[rewriteSetting]; got != fmt.Sprint(1<<30+3*rewriteStep+1) {
+		t.Errorf("an AOF that is not empty may grow to %s", got)
+	}
 }
 
 func TestPace(t *testing.T) {
