@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"time"
@@ -58,6 +59,11 @@ func (l *lab) shellArgs(args []string) []string {
 
 // measure is like run, but returns the command's cost.
 func (l *lab) measure(ctx context.Context, args ...string) (c cost, _ error) {
+	// A child inherits the peak memory of this process, so that is first reset to a minimum (proc_pid_clear_refs(5)).
+	debug.FreeOSMemory()
+	if err := os.WriteFile("/proc/self/clear_refs", []byte("5"), 0); err != nil {
+		return c, err
+	}
 	ended, began := make(chan error, 1), time.Now()
 	go func() {
 		_, peak, err := commandWithPeak(ctx, "bash", l.shellArgs(args)...)
