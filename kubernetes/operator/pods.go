@@ -28,6 +28,9 @@ const (
 	binary = "/redfleet/redfleet"
 	// stopSeconds covers a switchover. stopSecondsPerGiB covers a first AOF rewrite and the final snapshot.
 	stopSeconds, stopSecondsPerGiB = 120, 60
+	// switchoverSeconds outlasts a change of the operator's leader and the switchovers of several shards, which one drain
+	// can cause together.
+	switchoverSeconds = 45
 	// largestGuess limits the amount of data that is inferred from the size of a volume.
 	largestGuess = 64 << 30
 	// variableAccount makes redfleet run refuse a pod whose token is for another ServiceAccount.
@@ -131,6 +134,7 @@ func (g group) statefulSet(member, address string, restart int) (*appsv1.Statefu
 		requireSeparateNodes(&t.Spec, g.labels(componentMember))
 	}
 	t.Spec.TerminationGracePeriodSeconds = cmp.Or(t.Spec.TerminationGracePeriodSeconds, new(g.gracePeriod(t.Spec)))
+	waitForSwitchover(&t.Spec)
 	return &appsv1.StatefulSet{ObjectMeta: g.meta(member, componentMember), Spec: appsv1.StatefulSetSpec{
 		Replicas: new(int32(1)), ServiceName: member, Selector: selector, Template: t, VolumeClaimTemplates: g.claimTemplates(),
 		UpdateStrategy: appsv1.StatefulSetUpdateStrategy{Type: appsv1.OnDeleteStatefulSetStrategyType}, PersistentVolumeClaimRetentionPolicy: g.claimRetention(),
@@ -144,6 +148,16 @@ func (g group) gracePeriod(pod corev1.PodSpec) int64 {
 	maxmemory, _ := redisconf.Size(directive)
 	bytes := cmp.Or(memoryLimit(pod), max(maxmemory, min(g.Spec.Storage.Size.Value(), largestGuess)))
 	return stopSeconds + stopSecondsPerGiB*(bytes>>20)/1024
+}
+
+// waitForSwitchover sets how long a stopping master waits, unless podTemplate has replaced the command. At least half of
+// the grace period is left for saving the data.
+func waitForSwitchover(pod *corev1.PodSpec) {
+	for i, c := range pod.Containers {
+		if slices.Equal(c.Command, []string{binary, "run"}) {
+			pod.Containers[i].Command = append(c.Command, fmt.Sprintf("--wait=%ds", min(switchoverSeconds, *pod.TerminationGracePeriodSeconds/2)))
+		}
+	}
 }
 
 func (g group) claimRetention() *appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy {
