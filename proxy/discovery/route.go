@@ -32,6 +32,7 @@ func (w *Watcher) updateRoute(ctx context.Context) {
 	before := w.route
 	if w.isCluster() {
 		var m routing.Map
+		views = w.slotMap.latest(views)
 		memory, m = routing.Cluster(w.memory, f, views)
 		w.applySlotMap(m, views)
 		w.logSilent(m.Silent)
@@ -124,9 +125,20 @@ type slotMapSource struct {
 	// members lists the servers in the last slot map, and nodes is the view from which it was computed.
 	members []fleet.Addr
 	nodes   []nodesconf.Node
+	// views holds the last results of the polls for the slot map.
+	views []routing.View
 	// offset selects the first server to poll. It last changed at rotatedAt.
 	offset    int
 	rotatedAt time.Time
+}
+
+// latest returns the current views. A new slot map can replace all polled servers, and until one of the new ones
+// answers or fails, it returns the earlier views, so that the route still follows the masters' own answers.
+func (s *slotMapSource) latest(views []routing.View) []routing.View {
+	if slices.ContainsFunc(views, func(v routing.View) bool { return !v.SentAt.IsZero() }) {
+		s.views = views
+	}
+	return s.views
 }
 
 // rotate moves on to the next server, unless it did so recently.

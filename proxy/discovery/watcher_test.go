@@ -339,3 +339,32 @@ func TestClusterDiscovery(t *testing.T) {
 	proxytest.LogIn(t, p.Writes).Want("GET a", "1")
 	waits.Waits()
 }
+
+// TestRouteIsUpdatedWhileNewSourcesHang checks that a master is used as soon as it answers, even if the servers that
+// the proxy picks from its first slot map never do.
+func TestRouteIsUpdatedWhileNewSourcesHang(t *testing.T) {
+	t.Parallel()
+	servers := proxytest.Cluster(t, 6)
+	route := proxytest.RouteOf(fleet.Cluster, servers, nil)
+	// The proxy first asks the first three servers of the route, and then the three with the lowest ports.
+	slices.SortFunc(route.Servers, func(a, b fleet.Member) int { return int(b.Addr.Port) - int(a.Addr.Port) })
+	var late proxytest.Server
+	var resume []func()
+	for _, s := range servers {
+		switch i := slices.IndexFunc(route.Servers, func(m fleet.Member) bool { return m.Addr == s.Addr }); {
+		case i == 2:
+			late = s
+		case i > 2:
+			resume = append(resume, s.Freeze())
+		}
+	}
+	p := startWithTimeout(t, route, time.Hour)
+	for _, f := range resume {
+		t.Cleanup(f)
+	}
+	p.cutFrom(late)
+	proxytest.LogIn(t, p.Writes)
+	waittest.For(t, waittest.Limit, "the proxy has a slot map", func() bool { return len(p.Status().Masters) > 0 })
+	p.cutFrom()
+	p.await(t, fleet.RouteActive, servers...)
+}
