@@ -246,7 +246,7 @@ vagrant-test:
 # This test makes 20 switchovers, each of which must fit into its write pause. A second cluster can starve them.
 NEEDS_THE_HOST := ^TestOutsideClients$$
 .PHONY: test-kubernetes
-test-kubernetes:
+test-kubernetes: old-binaries
 	.ci/test/kubernetes --build
 	$(OPERATOR_TESTS) -v
 	CLUSTERS=$(or $(CLUSTERS),2) .ci/test/kubernetes -skip '$(NEEDS_THE_HOST)'
