@@ -65,9 +65,11 @@ func newLog(t *testing.T, name string) *os.File {
 
 // start runs a daemon until the test ends, and returns its process ID. It calls abort if the daemon exits earlier.
 func start(t *testing.T, abort func(), binary string, args ...string) int {
-	log, cmd := newLog(t, filepath.Base(binary)), exec.CommandContext(t.Context(), binary, args...)
-	// Linux shares the CPU between sessions, so the models cannot starve the daemon.
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Setsid: true}
+	// The models stand for other machines. With an equal share of the CPU, their servers miss the agents' timeouts while
+	// the daemons are busy. With a much lower one, the daemons would miss theirs.
+	cmd := exec.CommandContext(t.Context(), "nice", append([]string{"-n", "5", binary}, args...)...)
+	log := newLog(t, filepath.Base(binary))
+	cmd.Stdout, cmd.Stderr = log, log
 	errtest.Must(t, cmd.Start())
 	var waiting sync.WaitGroup
 	waiting.Go(func() {
