@@ -347,7 +347,7 @@ func TestRouteIsUpdatedWhileNewSourcesHang(t *testing.T) {
 	servers := proxytest.Cluster(t, 6)
 	route := proxytest.RouteOf(fleet.Cluster, servers, nil)
 	// The proxy first asks the first three servers of the route, and then the three with the lowest ports.
-	slices.SortFunc(route.Servers, func(a, b fleet.Member) int { return int(b.Addr.Port) - int(a.Addr.Port) })
+	slices.SortFunc(route.Servers, func(a, b fleet.Member) int { return b.Addr.Port - a.Addr.Port })
 	var late proxytest.Server
 	var resume []func()
 	for _, s := range servers {
