@@ -35,7 +35,8 @@ func ClusterReplicas(t testing.TB, masters ...Server) (replicas []Server) {
 	}
 	for _, s := range all {
 		waittest.For(t, waittest.Limit, "all servers know the replicas", func() bool {
-			return strings.Count(fmt.Sprint(s.Do("CLUSTER", "NODES")), "slave ") == len(replicas) &&
+			nodes := fmt.Sprint(s.Do("CLUSTER", "NODES")) // gossip can name a replica without its master
+			return strings.Count(nodes, "slave ") == len(replicas) && !strings.Contains(nodes, "slave - ") &&
 				strings.Contains(fmt.Sprint(s.Do("CLUSTER", "INFO")), "cluster_state:ok") &&
 				s.Info("master_link_status") != "down"
 		})

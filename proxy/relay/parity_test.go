@@ -309,3 +309,21 @@ func TestReadPort(t *testing.T) {
 		t.Errorf("%d reads on the master and %d on the replica", onMaster, onReplica)
 	}
 }
+
+// TestScriptWaitsForTheFirstPoll checks that the read port refuses a script only once it knows that there is no replica.
+func TestScriptWaitsForTheFirstPoll(t *testing.T) {
+	t.Parallel()
+	r := newPair(t)
+	r.replica.AwaitInSync(t, r.master)
+	c := proxytest.LogIn(t, r.Reads)
+	for want, replicas := range map[string][]fleet.Addr{":7": {r.replica.Addr}, "-READONLY…": nil} {
+		r.route.Partial = true
+		r.routeTo(r.master, relay.Open)
+		c.Want("EXISTS a", ":0")
+		c.Send("EVAL return(7) 0")
+		r.catchUp()
+		r.route.Partial = false
+		r.routeTo(r.master, relay.Open, replicas...)
+		c.Gets(want)
+	}
+}

@@ -36,9 +36,13 @@ func (s *session) reader(sh *shard) *server {
 }
 
 // replicaFor returns the server for a request on the read port that may write, and which a master must therefore not get.
+// It returns nil while a replica may still turn up.
 func (s *session) replicaFor(r *request) *server {
 	// A transaction is aborted if its WATCH went to the master, so the client's next attempt has to start on a replica.
 	s.needsReplica = s.needsReplica || r.is(watched)
 	readers := s.relay.shard(r.slot).readers
-	return readers[s.Home%len(readers)]
+	if to := readers[s.Home%len(readers)]; !to.master || !s.relay.route.Partial {
+		return to
+	}
+	return nil
 }
