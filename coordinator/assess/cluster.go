@@ -50,7 +50,7 @@ func (v *view) buildShards(l *fleet.Layout) {
 	for _, s := range v.shards {
 		s.now = s.health()
 		all := slices.DeleteFunc(slices.Clone(v.now.Servers), func(i *health.Instance) bool { return !s.Has(i.ID) })
-		one := health.Shard{Shard: s.Shard, Servers: all, Advised: v.awaitsOperator(s) || s.awaitingData() != nil}
+		one := health.Shard{Shard: s.Shard, Servers: all, Advised: v.needsMaster(s) && (v.awaitsOperator(s) || s.awaitingData() != nil)}
 		if s.master != nil {
 			one.Master = all[slices.Index(s.servers, s.master)]
 		}
@@ -88,18 +88,41 @@ func (v *view) mastersSplitSlots() bool {
 // none, or if a shard lacks a master for another reason.
 func (v *view) unreportedMaster() (why string) {
 	for _, s := range v.shards {
-		silent := filter(s.servers, func(m *member) bool { return !m.up })
-		switch {
-		case s.master != nil || s.Leaves:
-		case slices.ContainsFunc(live(s.servers), s.justDemoted), len(live(s.servers)) > 0 && slices.ContainsFunc(silent, s.justLeft):
-			why = fmt.Sprintf("shard %d has failed over, and its new master has not reported its role yet.", s.Number)
-		case len(silent) > 0 && len(filter(silent, v.isSlow)) == len(silent):
-			why = fmt.Sprintf("the master of shard %d is slow or blocked: it is not responding to its agent, but no other server considers it failed.", s.Number)
-		default:
-			return ""
+		if s.master != nil || s.Leaves {
+			continue
+		}
+		if why = v.whyUnreported(s); why == "" {
+			break
 		}
 	}
 	return why
+}
+
+// whyUnreported explains how a shard can have a master although no report shows one, or returns "".
+func (v *view) whyUnreported(s shard) string {
+	silent := filter(s.servers, func(m *member) bool { return !m.up })
+	switch {
+	case slices.ContainsFunc(live(s.servers), s.justDemoted), len(live(s.servers)) > 0 && slices.ContainsFunc(silent, s.justLeft):
+		return fmt.Sprintf("shard %d has failed over, and its new master has not reported its role yet.", s.Number)
+	case slices.ContainsFunc(silent, v.isSlow) && !slices.ContainsFunc(silent, v.isLostMaster):
+		return fmt.Sprintf("the master of shard %d is slow or blocked: it is not responding to its agent, but no other server considers it failed.", s.Number)
+	}
+	return ""
+}
+
+// isLostMaster reports whether another server of the cluster takes m for the owner of slots, and does not reach it.
+func (v *view) isLostMaster(m *member) bool {
+	return slices.ContainsFunc(live(v.servers), func(o *member) bool {
+		return slices.Contains(cluster.ReportOf(o.health()).LostMasters, m.myid)
+	})
+}
+
+// needsMaster reports whether a shard has neither a master with slots nor one that is only missing from the reports.
+func (v *view) needsMaster(s shard) bool {
+	if s.master != nil {
+		return len(cluster.ReportOf(s.master.health()).Slots) == 0
+	}
+	return v.whyUnreported(s) == ""
 }
 
 // justDemoted reports whether m has just begun to follow an instance whose report says that it follows m.

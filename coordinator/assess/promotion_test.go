@@ -114,6 +114,33 @@ func TestStoppedCopiesOfAShard(t *testing.T) {
 	}
 }
 
+// TestNoOverrideForAShardWithAMaster checks that the outage of one shard does not bring up advice that would discard the
+// writes of another, whose stopped replica has not heard from its master.
+func TestNoOverrideForAShardWithAMaster(t *testing.T) {
+	t.Parallel()
+	for _, slow := range []bool{false, true} {
+		for name, edit := range map[string]func(*fleet.InstanceReport){
+			"it waits for a copy": func(r *fleet.InstanceReport) { r.Wait = &fleet.Wait{For: "n1", Unconfirmed: true} },
+			"it has no files":     func(r *fleet.InstanceReport) { r.Code = fleet.CodeDataMissing },
+		} {
+			state := at.HealthyCluster(6, 3, 1)
+			replica := at.ShardMember(state, 1, 1)
+			at.StopMember(state, replica)
+			edit(at.At(state, replica))
+			master := at.ShardMember(state, 1, 0)
+			at.At(state, master).Dataset, at.At(state, replica).Dataset = nil, nil // as without persistence
+			at.StopMember(state, at.ShardMember(state, 2, 0))
+			if slow {
+				at.TimeOut(state, master)
+			}
+			a := assess.Group(state, at.Group)
+			if a.State != fleet.GroupDown || strings.Contains(a.Reason, "Shard 1") || strings.Contains(a.Reason, "--force") {
+				t.Errorf("%s, slow is %v, and the group is %s: %s", name, slow, a.State, a.Reason)
+			}
+		}
+	}
+}
+
 func TestColdStartStatus(t *testing.T) {
 	t.Parallel()
 	state, master, _ := at.ColdStart(0)

@@ -183,25 +183,32 @@ func TestWhichUnreportedMasterIsExplained(t *testing.T) {
 		at.ClusterReport(state, a).Follows, at.ClusterReport(state, b).Follows = b.ID, a.ID
 		reported(state, a.Node, 0)
 	}
-	timeOut := func(state fleet.State, members ...fleet.ShardMember) {
-		for _, member := range members {
-			i := at.At(state, member)
-			i.State, i.Redis, i.Reason = fleet.Held, nil, "INFO: not reachable: i/o timeout"
-		}
-	}
 	for name, c := range map[string]struct {
 		edit func(fleet.State)
 		want string
 	}{
 		"the shard has a master":        {followEachOther, ""},
-		"a failover from a slow master": {func(state fleet.State) { followEachOther(state); timeOut(state, at.ShardMember(state, 1, 0)) }, failedOver},
-		"no server answers":             {func(state fleet.State) { timeOut(state, at.Layout(state).Members()...) }, ""},
+		"a failover from a slow master": {func(state fleet.State) { followEachOther(state); at.TimeOut(state, at.ShardMember(state, 1, 0)) }, failedOver},
+		"no server answers":             {func(state fleet.State) { at.TimeOut(state, at.Layout(state).Members()...) }, ""},
 	} {
 		state := at.HealthyCluster(3, 3, 2)
 		c.edit(state)
 		reason := assess.Group(state, at.Group).Reason
 		if strings.Contains(reason, failedOver) != (c.want == failedOver) || strings.Contains(reason, slow) {
 			t.Errorf("%s: %s", name, reason)
+		}
+	}
+}
+
+// TestSlowServerBesideAStoppedOne checks that the other servers' view decides which of the two is the master.
+func TestSlowServerBesideAStoppedOne(t *testing.T) {
+	t.Parallel()
+	for stopped, want := range []fleet.GroupState{fleet.GroupDown, fleet.GroupDegraded} {
+		state := at.HealthyCluster(6, 3, 1)
+		at.StopMember(state, at.ShardMember(state, 1, stopped))
+		at.TimeOut(state, at.ShardMember(state, 1, 1-stopped))
+		if a := assess.Group(state, at.Group); a.State != want {
+			t.Errorf("server %d has stopped, and the group is %s: %s", stopped, a.State, a.Reason)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func (v *view) explainWaits() (text string) {
 			text += m.howToContinue()
 		}
 	}
-	for _, s := range v.shards {
+	for _, s := range v.waitingShards() {
 		m := s.waiting()
 		if m != nil {
 			witness := ""
@@ -35,6 +35,12 @@ func (v *view) explainWaits() (text string) {
 		}
 	}
 	return text + v.explainMissingData()
+}
+
+// waitingShards returns the shards that may get advice. A stopped replica also reports a wait if its master is slow to
+// answer it, and an override would then discard that master's writes.
+func (v *view) waitingShards() []shard {
+	return slices.DeleteFunc(slices.Clone(v.shards), func(s shard) bool { return !v.needsMaster(s) })
 }
 
 // waiting returns the server with the newest available copy of a group or shard that waits for another, or nil. Equal copies
@@ -84,7 +90,7 @@ func (m *member) howToContinue() string {
 
 // explainMissingData describes a group or shard whose files no online node has, and how to start it empty.
 func (v *view) explainMissingData() string {
-	for _, s := range v.shards {
+	for _, s := range v.waitingShards() {
 		if text := s.describeMissingData(fmt.Sprintf("Shard %d", s.Number), "such shards empty, without any of their keys"); text != "" {
 			return text
 		}

@@ -230,6 +230,8 @@ type ClusterReport struct {
 	// on the bus.
 	Failing   []string `json:"failing,omitempty"`
 	Unreached []string `json:"unreached,omitempty"`
+	// LostMasters lists those of both that own slots.
+	LostMasters []string `json:"lost_masters,omitempty"`
 	// Missing lists layout members unknown to the instance. Strangers lists known peers outside the
 	// layout.
 	Missing   []string `json:"missing,omitempty"`

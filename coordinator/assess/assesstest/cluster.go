@@ -185,9 +185,18 @@ func KillNode(state fleet.State, dead ...string) {
 
 // StopMember simulates a server exit that its agent has reported, before any failover.
 func StopMember(state fleet.State, member fleet.ShardMember) {
+	fail(state, []fleet.ShardMember{member})
 	i := At(state, member)
 	i.State, i.Unit, i.Redis = fleet.Held, fleet.UnitStatus{}, nil
-	fail(state, []fleet.ShardMember{member})
+	relink(state)
+}
+
+// TimeOut simulates servers that run but do not answer their agents in time.
+func TimeOut(state fleet.State, members ...fleet.ShardMember) {
+	for _, member := range members {
+		i := At(state, member)
+		i.State, i.Redis, i.Reason = fleet.Held, nil, "INFO: not reachable: i/o timeout"
+	}
 }
 
 func membersOn(state fleet.State, nodes ...string) []fleet.ShardMember {
@@ -197,8 +206,13 @@ func membersOn(state fleet.State, nodes ...string) []fleet.ShardMember {
 func fail(state fleet.State, dead []fleet.ShardMember) {
 	for _, o := range running(state, Layout(state).Members()) {
 		for _, d := range dead {
-			if !slices.Contains(dead, o) {
-				ClusterReport(state, o).Failing = append(ClusterReport(state, o).Failing, d.ID)
+			if slices.Contains(dead, o) {
+				continue
+			}
+			report := ClusterReport(state, o)
+			report.Failing = append(report.Failing, d.ID)
+			if i := At(state, d); i != nil && i.Redis != nil && len(i.Redis.Cluster.Slots) > 0 {
+				report.LostMasters = append(report.LostMasters, d.ID)
 			}
 		}
 	}

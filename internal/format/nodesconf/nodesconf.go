@@ -258,13 +258,19 @@ func (v View) Report(l *fleet.Layout) fleet.ClusterReport {
 	self := v.Self()
 	r := fleet.ClusterReport{ID: self.ID, Epoch: self.Epoch, Follows: self.Follows, Slots: self.Slots, Open: v.Open(), Map: v.Map()}
 	for _, member := range l.Members() {
-		switch n, known := v.Node(member.ID); {
+		n, known := v.Node(member.ID)
+		switch {
 		case !known:
 			r.Missing = append(r.Missing, member.ID)
 		case n.Failing:
 			r.Failing = append(r.Failing, member.ID)
 		case !n.Reached || n.NoAddr:
 			r.Unreached = append(r.Unreached, member.ID)
+		default:
+			continue
+		}
+		if len(n.Slots) > 0 {
+			r.LostMasters = append(r.LostMasters, member.ID)
 		}
 	}
 	for _, n := range v.Nodes {

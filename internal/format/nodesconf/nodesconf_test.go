@@ -127,8 +127,8 @@ func TestReport(t *testing.T) {
 	t.Parallel()
 	v := parse(t, `<a> :0@0 myself,slave <b> 0 0 3 connected
 <b> :0@0 master - 0 1 3 connected 1
-<c> :0@0 master,fail? - 0 0 2 disconnected
-<d> :0@0 master - 0 0 1 connected
+<c> :0@0 master,fail? - 0 0 2 disconnected 2
+<d> :0@0 master - 0 0 1 connected 3
 <e> :0@0 master,noaddr - 0 1 0 connected
 <f> :0@0 handshake - 0 0 0 connected`)
 	layout := func(letters ...string) *fleet.Layout {
@@ -139,7 +139,7 @@ func TestReport(t *testing.T) {
 		return &fleet.Layout{Shards: []fleet.Shard{s}}
 	}
 	want := fleet.ClusterReport{ID: id("a"), Epoch: 3, Follows: id("b"), Map: v.Map(),
-		Failing: []string{id("c")}, Unreached: []string{id("d"), id("e")}, Missing: []string{id("g")}}
+		Failing: []string{id("c")}, Unreached: []string{id("d"), id("e")}, LostMasters: []string{id("c"), id("d")}, Missing: []string{id("g")}}
 	if diff := cmp.Diff(want, v.Report(layout("a", "b", "c", "d", "e", "g")), cmpopts.EquateEmpty()); diff != "" {
 		t.Error(diff)
 	}
