@@ -243,8 +243,9 @@ vagrant-test:
 	@.ci/install vagrant
 	@REDFLEET_BOX_FILE=$$(go run ./vagrant/box) .ci/test/machines -v ./e2e/machines/vagrant
 
-# This test makes 20 switchovers, each of which must fit into its write pause. A second cluster can starve them.
-NEEDS_THE_HOST := ^TestOutsideClients$$
+# A second cluster can starve these tests. One makes 20 switchovers, each of which must fit into its write pause. In the
+# other, a cluster must stay available while drains restart its pods, the proxies and the operator.
+NEEDS_THE_HOST := ^(TestOutsideClients|TestShardPlacement)$$
 .PHONY: test-kubernetes
 test-kubernetes: old-binaries
 	.ci/test/kubernetes --build
