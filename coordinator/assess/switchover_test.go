@@ -212,3 +212,14 @@ func TestSlowServerBesideAStoppedOne(t *testing.T) {
 		}
 	}
 }
+
+// TestStalledClusterIsNotCalledStopped covers servers that all miss their agents' timeouts, so that none can vouch for another.
+func TestStalledClusterIsNotCalledStopped(t *testing.T) {
+	t.Parallel()
+	state := at.HealthyCluster(3, 3, 1)
+	at.TimeOut(state, at.Layout(state).Members()...)
+	const want = "no server is responding in shards 1, 2 and 3; check whether a node is overloaded"
+	if a := assess.Group(state, at.Group); a.State != fleet.GroupDown || !strings.Contains(a.Reason, want) {
+		t.Errorf("%s: %s", a.State, a.Reason)
+	}
+}

@@ -57,6 +57,13 @@ func isLoading(s health.Shard) bool {
 	return slices.ContainsFunc(s.Servers, func(i *health.Instance) bool { return i.ErrorReply == "LOADING" })
 }
 
+// hasTimeouts reports whether a server of the shard runs but does not answer its agent in time.
+func hasTimeouts(s health.Shard) bool {
+	return slices.ContainsFunc(s.Servers, func(i *health.Instance) bool {
+		return i.Report != nil && i.Report.ReasonCode() == fleet.CodeTimeout
+	})
+}
+
 func whyLost(g health.Group) string {
 	slots, without := unserved(g).Brief(), masterlessShards(g)
 	if len(without) == 0 {
@@ -75,6 +82,9 @@ func whyLost(g health.Group) string {
 		state = "serving"
 	}
 	way := "bring a node back, or run redfleet cluster repair " + g.Spec.Name + " for other options."
+	if slices.ContainsFunc(without, hasTimeouts) {
+		state, way = "responding", "check whether a node is overloaded, "+way
+	}
 	switch {
 	case slices.ContainsFunc(without, func(s health.Shard) bool { return s.Advised }):
 		return fmt.Sprintf("slots %s are not served: no master is %s in %s.", slots, state, numbers(without))
