@@ -5,6 +5,7 @@ package kubernetes
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,29 +13,58 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/errtest"
 )
 
-// A higher memory limit replaces members that hang. The kubelet would wait for an hour here, before a restart as before
-// a kill, so only the operator can replace them in time.
+// hangingSpec takes a memory limit. The kubelet would wait for an hour, before a restart as before a kill, so only the
+// operator can replace a hung member in time.
+const hangingSpec = redis8 + ", soak: 1s, resources: {limits: {memory: %s}}, podTemplate: {spec: {terminationGracePeriodSeconds: 3600}}"
+
+const memoryLimits = "--output=jsonpath={.items[*].spec.containers[0].resources.limits.memory}"
+
+// hang stops a member's first process, and with --all the others. Unlike freeze, it expects the container to disappear.
+func (g *group) hang(member string, flags ...string) {
+	g.t.Helper()
+	id := g.kubectl("get pod/%s-0 --output=jsonpath={.status.containerStatuses[0].containerID}", member)
+	node := g.nodeOf(member)
+	signal := func(name string) error {
+		return cluster.Ctr(context.Background(), node,
+			slices.Concat([]string{"tasks", "kill"}, flags, []string{"--signal=" + name, strings.TrimPrefix(id, "containerd://")})...)
+	}
+	errtest.Must(g.t, signal("SIGSTOP"))
+	g.t.Cleanup(func() { _ = signal("SIGCONT") })
+}
+
 func TestHungMembersAreReplaced(t *testing.T) {
-	const spec = redis8 + ", soak: 1s, resources: {limits: {memory: %s}}, podTemplate: {spec: {terminationGracePeriodSeconds: 3600}}"
-	g := startGroup(t, fmt.Sprintf(spec, "256Mi"))
+	g := startGroup(t, fmt.Sprintf(hangingSpec, "256Mi"))
 	w := g.startWriter(workload{})
 	w.Stop()
-	for _, member := range g.members() { // unlike freeze, this expects the containers to disappear
-		id := g.kubectl("get pod/%s-0 --output=jsonpath={.status.containerStatuses[0].containerID}", member)
-		node := g.nodeOf(member)
-		signal := func(name string) error {
-			return cluster.Ctr(context.Background(), node, "tasks", "kill", "--all", "--signal="+name,
-				strings.TrimPrefix(id, "containerd://"))
-		}
-		errtest.Must(t, signal("SIGSTOP"))
-		t.Cleanup(func() { _ = signal("SIGCONT") })
+	for _, member := range g.members() {
+		g.hang(member, "--all")
 	}
 
 	began := time.Now()
-	errtest.Must(t, g.apply(fmt.Sprintf(spec, "512Mi")))
-	g.awaitOutput("512Mi 512Mi 512Mi", "get pods %s --output=jsonpath={.items[*].spec.containers[0].resources.limits.memory}", memberPods)
+	errtest.Must(t, g.apply(fmt.Sprintf(hangingSpec, "512Mi")))
+	g.awaitOutput("512Mi 512Mi 512Mi", "get pods %s %s", memberPods, memoryLimits)
 	replaced := took("replace", began, time.Minute)
 	g.awaitSettled(3)
 	g.awaitService()
 	w.report("hung", 0, replaced)
+}
+
+// The master's server keeps serving, so the sentinels see no failure, and a rollout cannot begin without its agent.
+func TestMasterWithHungAgentIsReplaced(t *testing.T) {
+	g := startGroup(t, fmt.Sprintf(hangingSpec, "256Mi"))
+	w := g.startWriter(workload{mayFail: true, replicated: true})
+	master := g.master()
+	const stopAgent = `for p in /proc/[0-9]*; do
+		case $(cat $p/cmdline) in /redfleet/redfleetagent*) kill -STOP ${p#/proc/}; exit;; esac
+	done; exit 1`
+	_, err := cluster.Kubectl(t.Context(), "--namespace="+g.namespace, "exec", master+"-0", "--", "sh", "-c", stopAgent)
+	errtest.Must(t, err)
+	g.hang(master) // so that SIGTERM has no effect either
+
+	began := time.Now()
+	errtest.Must(t, g.apply(fmt.Sprintf(hangingSpec, "512Mi")))
+	g.awaitOutput("512Mi", "get pods --field-selector=metadata.name=%s-0 %s", master, memoryLimits)
+	replaced := took("replace", began, time.Minute)
+	g.awaitSettled(3)
+	w.finish("hung-agent", 0, replaced)
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/sirupsen/logrus"
 	coordinationv1 "k8s.io/api/coordination/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/redfleet/redfleet/admin"
@@ -58,8 +57,8 @@ type openFleet struct {
 	revision string
 	// switchedAt is when a master was last asked to leave a cordoned node.
 	switchedAt time.Time
-	// silentSince is when the server of each outdated pod stopped responding.
-	silentSince map[types.UID]time.Time
+	// silentSince is when each process of an outdated pod stopped responding.
+	silentSince map[process]time.Time
 }
 
 // fleets holds the open fleets.

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -18,10 +19,10 @@ import (
 )
 
 // A member that hangs, as at its memory limit, reports nothing and ignores SIGTERM. The kubelet restarts it only after a
-// minute of failed probes and the whole grace period, so the operator tests the servers of outdated pods itself.
+// minute of failed probes and the whole grace period, so the operator tests outdated pods itself.
 
 const (
-	// hungAfter is how long a server must fail to respond, so that a slow command does not count.
+	// hungAfter is how long a process must fail to respond, so that a slow command does not count.
 	hungAfter = 15 * time.Second
 	// hungStopSeconds is the grace period of a hung pod.
 	hungStopSeconds = 10
@@ -74,27 +75,57 @@ func pingOutdated(ctx context.Context, members []*member, revision string) {
 	pinging.Wait()
 }
 
-// markHung marks the members that have not responded for hungAfter. It takes and returns the time since which each pod
-// has not responded. A server that is not running counts only if its agent, which would report that, is offline too.
-func markHung(members []*member, before map[types.UID]time.Time, now time.Time) map[types.UID]time.Time {
-	silentSince := map[types.UID]time.Time{}
-	for _, m := range members {
-		if m.ping == pingTimedOut || m.ping == pingRefused && !m.agentOnline {
-			since, known := before[m.pod.UID]
-			if !known {
-				since = now
-			}
-			silentSince[m.pod.UID], m.hung = since, now.Sub(since) >= hungAfter
+// process is the server or the agent in a pod.
+type process struct {
+	pod  types.UID
+	name string
+}
+
+// The names of the processes, as events show them.
+const (
+	serverProcess = "server"
+	agentProcess  = "agent"
+)
+
+// markHung marks the members whose server or agent has not responded for hungAfter. It takes and returns the time since
+// which each process has not responded. A server that is not running counts only if its agent, which would report that,
+// is offline too.
+//
+// A server may still serve while its agent hangs. Such members are therefore marked one at a time, and only while all
+// others are ready, as in a rollout.
+func markHung(members []*member, before map[process]time.Time, now time.Time) map[process]time.Time {
+	silentSince := map[process]time.Time{}
+	hangs := func(p process, silent bool) bool {
+		if silent {
+			silentSince[p] = cmp.Or(before[p], now)
 		}
+		return silent && now.Sub(silentSince[p]) >= hungAfter
+	}
+	var next *member
+	othersReady := true
+	for _, m := range members {
+		server := hangs(process{m.pod.UID, serverProcess}, m.ping == pingTimedOut || m.ping == pingRefused && !m.agentOnline)
+		agent := hangs(process{m.pod.UID, agentProcess}, m.mayHang && !m.agentOnline)
+		switch {
+		case server:
+			m.hung, othersReady = serverProcess, false
+		case agent:
+			next = cmp.Or(next, m)
+		case !isReady(&m.pod):
+			othersReady = false
+		}
+	}
+	if next != nil && othersReady {
+		next.hung = agentProcess
 	}
 	return silentSince
 }
 
-// stopOptions shortens the grace period of a hung pod. Without an AOF, it keeps the period while the agent can still
-// have the server save.
+// stopOptions shortens the grace period of a hung pod. Without an AOF, it keeps the period while the agent or the server
+// responds, because the other may recover in time to save the data.
 func (g group) stopOptions(m *member) []client.DeleteOption {
 	aof, _ := g.directive("appendonly")
-	if !m.hung || strings.EqualFold(aof, "no") && m.agentOnline {
+	if m.hung == "" || strings.EqualFold(aof, "no") && (m.agentOnline || m.hung == agentProcess) {
 		return nil
 	}
 	return []client.DeleteOption{client.GracePeriodSeconds(hungStopSeconds)}

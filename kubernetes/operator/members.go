@@ -39,9 +39,11 @@ type member struct {
 	// stuck is why it cannot run with its template. down is set if a new pod would interrupt no server.
 	stuck string
 	down  bool
-	// ping is its server's response, which is tested only if mayHang is set. hung is set once there has been none for long.
-	ping                       pingResult
-	agentOnline, mayHang, hung bool
+	// ping is its server's response, which is tested only if mayHang is set.
+	ping                 pingResult
+	agentOnline, mayHang bool
+	// hung names the process whose long silence is a reason to replace the pod, or is "".
+	hung string
 }
 
 func (m *member) revision() string { return m.set.Spec.Template.Annotations[annotationRevision] }
@@ -66,8 +68,8 @@ func (p *pass) ensureMembers(ctx context.Context, immediately bool) (outdated bo
 	repairsHang := p.raisesMemoryLimit(ctx) && !slices.ContainsFunc(members, isStuck)
 	for _, m := range members {
 		p.poll = p.poll || m.mayHang
-		servesNothing := m.down || m.hung
-		safeToReplace := servesNothing && !broken || m.hung && repairsHang
+		hung := m.hung != ""
+		safeToReplace := (m.down || hung) && !broken || hung && repairsHang
 		replace := immediately || m.stuck != "" || safeToReplace
 		if m.stuck != "" {
 			p.waitFor(fmt.Sprintf("pod %s (%s)", podOf(m.name), m.stuck))
@@ -191,13 +193,13 @@ func (p *pass) updatePod(ctx context.Context, m *member) error {
 			p.waitFor("another copy before replacing pod " + pod.Name + ", because " + p.describeDeletedClaims(last))
 			return nil
 		}
-		if m.ping == pingTimedOut && !m.hung { // the grace period is chosen now, and depends on the outcome
+		if m.ping == pingTimedOut && m.hung == "" { // the grace period is chosen now, and depends on the outcome
 			p.waitFor("the server in pod " + pod.Name + " to respond")
 			return nil
 		}
 		what := "the replacement of pod " + pod.Name
-		if m.hung {
-			what += ", whose server does not respond"
+		if m.hung != "" {
+			what += ", whose " + m.hung + " does not respond"
 		}
 		p.started("ReplacePod", what)
 		return p.remove(ctx, pod, p.g.stopOptions(m)...)
