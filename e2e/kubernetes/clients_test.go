@@ -239,6 +239,6 @@ func TestWebUI(t *testing.T) {
 	errtest.Must(t, request(http.MethodPost, url+"v1/failover", failover, http.StatusOK, "{", "Origin", origin))
 	g.checkReplica(master)
 
-	g.kubectl("delete pod/shop-0-0") // the UI runs in the first ready member
+	g.delete("pod/shop-0-0") // the UI runs in the first ready member
 	g.await(func() error { return request(http.MethodGet, url+"v1/stream", "", http.StatusOK, `"shop-2"`) })
 }

@@ -26,7 +26,7 @@ func TestClusterPodsDeleted(t *testing.T) {
 	g := newGroup(t)
 	g.setShards(3)
 	w := g.startWriter(workload{mayFail: true, sharded: true})
-	g.kubectl("delete pods --all")
+	g.delete("pods --all")
 	g.awaitShards(3)
 	w.finish("cluster-all-deleted", 0)
 }

@@ -110,7 +110,7 @@ func TestMembersOnOneNode(t *testing.T) {
 	errtest.Must(t, g.apply(spec+", requireSeparateNodes: true"))
 	g.awaitMessage("Progressing", "anti-affinity")
 	pod := g.kubectl("get pods %s --field-selector=spec.nodeName= --output=jsonpath={.items[0].metadata.name}", memberPods)
-	g.kubectl("delete pvc/data-%s pod/%[1]s", pod)
+	g.delete("pvc/data-%s pod/%[1]s", pod)
 	g.awaitSettled(3)
 	g.awaitCondition("Spread", "True", "")
 	if node := g.nodeOf(strings.TrimSuffix(pod, "-0")); node != "n3" {

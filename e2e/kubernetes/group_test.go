@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -100,6 +101,20 @@ func (g *group) applyUnchanged(spec string) error {
 func (g *group) kubectl(format string, args ...any) string {
 	g.t.Helper()
 	return kubectl(g.t, "--namespace=%s %s", g.namespace, fmt.Sprintf(format, args...))
+}
+
+// delete deletes objects that a controller may create again, and waits until the old ones are gone. kubectl's own wait
+// can mistake the new object for the old one, and then never ends (kubernetes#135562).
+func (g *group) delete(format string, args ...any) {
+	g.t.Helper()
+	names := g.kubectl("delete %s --wait=false --output=name", fmt.Sprintf(format, args...))
+	g.awaitOutput("", "get %s --ignore-not-found --output=jsonpath={..metadata.deletionTimestamp}", names)
+}
+
+// deleteAdvisedPod deletes the pod that a condition's message says to delete.
+func (g *group) deleteAdvisedPod(advice string) {
+	g.t.Helper()
+	g.delete("%s", strings.TrimPrefix(regexp.MustCompile(`delete -n \S+ pod/\S+-0`).FindString(advice), "delete "))
 }
 
 // plugin runs kubectl-redfleet, which .ci/test/kubernetes builds.

@@ -4,7 +4,6 @@ package kubernetes
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"testing"
 
@@ -93,7 +92,7 @@ func TestDeletedClaims(t *testing.T) {
 	}
 
 	advice := g.resource().condition("Stalled").Message
-	g.kubectl("%s", regexp.MustCompile(`delete -n \S+ pod/\S+-0`).FindString(advice))
+	g.deleteAdvisedPod(advice)
 	g.awaitSettled(3) // the rollout replaces the other claims
 	g.awaitOutput("", "get persistentvolumeclaims --output=jsonpath={..deletionTimestamp}")
 	w.finish("deleted-claims", 0, fmt.Sprintf("message=%q", advice))

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -85,7 +84,7 @@ func TestShardPlacement(t *testing.T) {
 
 	g.awaitCondition("Spread", "False", "kubectl delete")
 	advice := g.resource().condition("Spread").Message
-	g.kubectl("%s", regexp.MustCompile(`delete -n \S+ pod/\S+-0`).FindString(advice))
+	g.deleteAdvisedPod(advice)
 	g.awaitShards(3)
 	g.awaitCondition("Spread", "True", "")
 	w.finish("shard-placement", 0, "drains=3", fmt.Sprintf("message=%q", advice))

@@ -112,7 +112,7 @@ func TestPodsDeletedInTurn(t *testing.T) {
 	w := g.startWriter(workload{})
 	for _, member := range g.members() {
 		uncordon := cordon(t, g.nodeOf(member))
-		g.kubectl("delete pod/%s-0", member)
+		g.delete("pod/%s-0", member)
 		g.await(func() error {
 			if r := g.resource(); r.condition("Ready").Status != "False" || r.Status.Health != "degraded" {
 				return fmt.Errorf("without %s, the resource is %+v", member, r)
@@ -163,7 +163,7 @@ func TestLongLoad(t *testing.T) {
 		}
 		return nil
 	})
-	g.kubectl("delete pod/%s-0", replica)
+	g.delete("pod/%s-0", replica)
 	isLoading := func() error {
 		if info, err := loading.Info(t.Context(), "persistence").Result(); infoField(info, "loading") != "1" {
 			return fmt.Errorf("%s is not loading: %w", replica, err)

@@ -60,12 +60,12 @@ func TestCacheWithoutVolumes(t *testing.T) {
 
 	master := g.master()
 	replicas := slices.DeleteFunc(g.members(), func(member string) bool { return member == master })
-	g.kubectl("delete pod/%s-0 pod/%s-0 --grace-period=1", master, replicas[0])
+	g.delete("pod/%s-0 pod/%s-0 --grace-period=1", master, replicas[0])
 	g.awaitSettled(3)
 	g.awaitService()
 	w.report("cache", 0)
 
-	g.kubectl("delete pods %s --grace-period=1", memberPods)
+	g.delete("pods %s --grace-period=1", memberPods)
 	g.awaitSettled(3)
 	g.startWriter(workload{}).finish("cache-all-lost", 0)
 }
@@ -77,7 +77,7 @@ func TestClusterWithoutVolumes(t *testing.T) {
 	g.startWriter(workload{sharded: true}).Stop()
 	shard := strings.Fields(g.kubectl("get pdb/shop-shard-1 --output=jsonpath={..matchExpressions[0].values[*]}"))
 	for _, pods := range []string{shard[0] + "-0 " + shard[1] + "-0", memberPods} {
-		g.kubectl("delete pods %s --grace-period=1", pods)
+		g.delete("pods %s --grace-period=1", pods)
 		g.awaitSettled(6)
 	}
 	g.startWriter(workload{sharded: true}).finish("cache-cluster", 0)

@@ -53,7 +53,7 @@ func TestAllVolumesLost(t *testing.T) {
 	g := startGroup(t, redis8)
 	g.startWriter(workload{}).Stop()
 	g.kubectl("delete persistentvolumeclaims --all --wait=false")
-	g.kubectl("delete pods %s", memberPods)
+	g.delete("pods %s", memberPods)
 	g.await(func() error {
 		r := g.resource()
 		if r.condition("Ready").Status != "False" || r.Status.Health != "down" {
