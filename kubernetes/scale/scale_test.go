@@ -28,8 +28,9 @@ import (
 )
 
 // The Leases of the operator and the API server take 36 writes a minute, so the test cannot pass with fewer than 50.
-// The modelled pods need about one core for every 50 resources.
-var resources = flag.Int("resources", min(200, 50*runtime.NumCPU()), "the number of resources, from 50 to 250")
+// On a slow host, 50 resources take most of a core. The default leaves room for bursts, because the simulated servers miss
+// the agents' timeouts when the host is saturated.
+var resources = flag.Int("resources", min(200, max(50, 30*runtime.NumCPU())), "the number of resources, from 50 to 250")
 
 const (
 	// The operator's peak resident memory is limited to these bytes, which makes 500 MB for 200 resources.
